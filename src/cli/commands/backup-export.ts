@@ -80,8 +80,8 @@ export async function exportBackedUpClaim(args: string[]): Promise<number> {
     })
     .finally(() => bar.clear());
   if (typeof loss === 'string') console.log(`NOT EXPORTED, and zeros in the file: ${loss}`);
-  const size = `${formatMebibytes(content.bytes)}, with ${formatMebibytes(content.usedBytes)} of data`;
-  console.log(`${path}: ${isArchive ? 'a tar archive' : 'a disk image'} of ${size}`);
+  const data = typeof loss === 'string' ? '' : `, with ${formatMebibytes(content.usedBytes)} of data`;
+  console.log(`${path}: ${isArchive ? 'a tar archive' : 'a disk image'} of ${formatMebibytes(content.bytes)}${data}`);
   return typeof loss === 'string' ? 1 : 0;
 }
 

@@ -120,6 +120,7 @@ function readAuthority(file: string): string {
 
 /** Reads a key file that may be locked with the operator's key, or saved in another encoding. Faults: BACKUP_KEY, KEY_FILE. */
 export function readKeyFileText(path: string): string {
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) throw notAKeyFileFault(path);
   const bytes = readDecryptedKeyFile(path, createCrypto());
   try {
     return decodeText(bytes);

@@ -73,10 +73,14 @@ for (const [title, encode] of [
     t.is(readKeyForBackup('backup', header, file), KEY);
   });
 
-test('a binary file that is given as the key gets advice on which file to name', (t) => {
+test('a binary file or a folder that is given as the key gets advice on which file to name', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-key-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'cluster.key');
   writeFileSync(file, Buffer.from('9c81f7e2', 'hex'));
-  t.throws(() => readRestoreKeys(file, ''), { code: 'BACKUP_KEY', message: /name the file of 'kontiki backup sched/ });
+  for (const path of [file, folder])
+    t.throws(() => readRestoreKeys(path, ''), {
+      code: 'BACKUP_KEY',
+      message: /name the file of 'kontiki backup sched/,
+    });
 });
