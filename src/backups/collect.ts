@@ -6,7 +6,7 @@ import { assert, errorMessageOf } from '#src/base/fault.ts';
 import { backupContentFolder, indexesAmong } from './backup-names.ts';
 import { damageMarkOf, markedAsDamaged, markedFileOf, readOrFindDamage } from './damage.ts';
 import { listStoredChunks, readImageIndex } from './images.ts';
-import { imageIndexOf, volumeIndexOf } from './manifest.ts';
+import { imageIndexOf, storedVolumesOf, volumeIndexOf } from './manifest.ts';
 import { IndexFiles } from './ranges/index-files.ts';
 import { type BackupRoots, referencedIndexes, unneededVolumeFiles } from './references.ts';
 import { type BackupFileStore, type BackupFolder, removeUnlockedFiles } from './target.ts';
@@ -47,7 +47,8 @@ export async function collectBackupContent(run: BackupCollection): Promise<Colle
   const note = (error: unknown): void => void (result.trouble ??= errorMessageOf(error));
   const volumes = backupContentFolder(clusterId, 'volumes');
   const ids = [...(await place.names(volumes)), ...(await place.names(backupContentFolder(clusterId, 'blocks')))];
-  for (const id of new Set(ids))
+  // A volume's folders may be lost whole.
+  for (const id of new Set([...ids, ...run.kept.flatMap(storedVolumesOf)]))
     try {
       const of = { place, folder: `${volumes}/${id}`, id };
       const plan = await planVolumePruning(run, of, result.damage);

@@ -128,6 +128,10 @@ export function volumeIndexOf(
 export const groupOfVolume = (manifest: BackupManifest | undefined, id: string): string[] | undefined =>
   manifest?.groups?.find(({ volumes }) => volumes.includes(id))?.volumes;
 
+/** Returns the ids of the volumes that a backup has, as far as its manifest says. */
+export const storedVolumesOf = ({ manifest }: DescribedBackup): string[] =>
+  (manifest?.volumes ?? []).flatMap(({ id, state }) => (state === undefined ? [] : [id]));
+
 /** Returns the ids of the volumes that a backup should have, and lacks. */
 export const lackingVolumesOf = ({ volumes = [], omitsVolumes }: BackupManifest): string[] =>
   omitsVolumes ? [] : volumes.flatMap(({ id, state }) => (state === undefined ? [id] : []));

@@ -130,9 +130,11 @@ export class BackupPruner {
       snapshotsOf,
     });
     const marked = markedAsDamaged(names);
-    for (const { name, time } of backups.filter((backup) => marked.has(backup.name))) {
-      damage.files.add(name);
-      damage.backups.add(time);
+    for (const { name, time, manifest } of backups) {
+      const isUnreadable = manifest === undefined && manifests.has(time);
+      if (isUnreadable) damage.files.add(`${of.folder}/${manifests.get(time)}`);
+      if (marked.has(name)) damage.files.add(name);
+      if (isUnreadable || marked.has(name)) damage.backups.add(time);
     }
     const needed = new Set([...holds, ...kept.map(({ time }) => manifests.get(time))]);
     const isMarkOfKept = (mark: string): boolean => backups.some(({ name }) => mark.startsWith(name));

@@ -9,6 +9,7 @@ import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { BackupCoverage } from './coverage.ts';
 import type { BackupSettings } from './settings.ts';
 import type { WrittenBackup } from './backup-outcome.ts';
+import { backupAddressOf } from './place.ts';
 import type { ReadBackPosition } from './read-back.ts';
 
 export const BACKUP_STATUS_CONFIG_MAP = 'backups-status';
@@ -125,6 +126,12 @@ export function normalizeBackupStatus<T extends BackupLacks & Pick<BackupStatusR
   const { goodAt, ...rest } = record;
   if (record.writtenAt !== undefined || goodAt === undefined) return record;
   return { ...rest, ...(!lacksContent(record) && { goodAt }), writtenAt: goodAt } as T;
+}
+
+/** Returns true if the last good backup is at the place that the settings name now. */
+export function isPlaceOf({ place = '' }: BackupStatusRecord, { directory = '', s3 }: BackupSettings): boolean {
+  const { from } = backupAddressOf(s3 === undefined ? { directory: directory.replace(/\/?$/, '/') } : { s3 });
+  return place.startsWith(`${from}kontiki-`);
 }
 
 export function readBackPositionOf(record: BackupStatusRecord): ReadBackPosition | undefined {

@@ -28,12 +28,12 @@ import { type ClusterRestoreProgress, type ClusterRestoreResult, runClusterResto
 import { BackupCatalogReader, isCompleteBackup } from './catalog.ts';
 import { withBackupHold } from './holds.ts';
 import { describeLacks } from './manifest.ts';
-import { BACKUP_VERIFY_RPC } from './writer.ts';
+import { BACKUP_VERIFY_RPC, type BackupVerifyRequest } from './writer.ts';
 import type { BackupAtPlace, ImageBackups } from './image-backups.ts';
 import { type BackupPlaceOpener, locateBackups } from './locate.ts';
 import type { BackupPlace } from './place.ts';
 import { PlannedRestores } from './planned-restores.ts';
-import { readBackupStatusRecord } from './record.ts';
+import { isPlaceOf, readBackupStatusRecord } from './record.ts';
 import { withNamespaceImages } from './restore-images.ts';
 import {
   type BackupListResponse,
@@ -129,7 +129,8 @@ export class RestoreService {
     const { client, membership, wire } = this.#options;
     const { node: given } = (body ?? {}) as { node?: unknown };
     const settings = await this.#ownSettings(SCHEDULE_FIRST);
-    const node = given ?? settings.node ?? (await readBackupStatusRecord(client)).node ?? nodeNameOfMember(wire.self);
+    const record = given === undefined ? await readBackupStatusRecord(client) : {};
+    const node = given ?? settings.node ?? record.node ?? nodeNameOfMember(wire.self);
     const member = typeof node === 'string' ? findCurrentMember(membership.status(), node) : undefined;
     if (member === undefined)
       throw new Fault(
@@ -137,7 +138,10 @@ export class RestoreService {
         `node is ${JSON.stringify(node)}; it must be a server of this cluster`,
         'never',
       );
-    const request = given === undefined ? { settings, credentials: await readS3Credentials(client, settings) } : {};
+    const last = record.writtenAt !== undefined &&
+      isPlaceOf(record, settings) && { takenAtMs: Date.parse(record.writtenAt) };
+    const request: BackupVerifyRequest =
+      given === undefined ? { settings, credentials: await readS3Credentials(client, settings), ...last } : {};
     return await wire.request(member, BACKUP_VERIFY_RPC, request, { timeoutMs: NOW_MS });
   }
 

@@ -85,7 +85,7 @@ const OVERDUE: ProblemKind = {
 
 const DAMAGED: ProblemKind = {
   part: 'backups',
-  effect: "These backups restore only in part; 'kontiki backup list' marks them.",
+  effect: "These backups may not restore whole; 'kontiki backup list' marks them.",
   remedy: "Check the disk or bucket, and run 'kontiki backup verify'.",
   afterMs: 0,
 };

@@ -19,11 +19,11 @@ import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { isRestoreRunning } from './cluster-restore-record.ts';
 import type { BackupCoverage } from './coverage.ts';
 import { type DueBackup, dueBackup, isRehearsalDue, nextBackupMs, type StoredBackupSettings } from './due.ts';
-import { backupAddressOf } from './place.ts';
 import {
   type BackupStatusRecord,
   BackupStatusWriter,
   formatRecordTime,
+  isPlaceOf,
   lacksContent,
   readBackPositionOf,
   recordedList,
@@ -402,12 +402,6 @@ class LeaderSchedule {
     if (isGood) return { rehearsed: namespace, rehearsalSeconds: String(Math.ceil(ms / 1000)) };
     return { rehearsed: namespace, rehearsalError: recordedText(why) };
   }
-}
-
-/** Returns true if the last good backup is at the place that the settings name now. */
-function isPlaceOf({ place = '' }: BackupStatusRecord, { directory = '', s3 }: BackupSettings): boolean {
-  const { from } = backupAddressOf(s3 === undefined ? { directory: directory.replace(/\/?$/, '/') } : { s3 });
-  return place.startsWith(`${from}kontiki-`);
 }
 
 /**

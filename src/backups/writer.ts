@@ -68,7 +68,7 @@ export interface BackupCheckResult {
 }
 
 /** With a place, it starts to read all files there, unless that is under way. The answer is the progress. */
-export type BackupVerifyRequest = Partial<Pick<BackupWriteRequest, 'settings' | 'credentials'>>;
+export type BackupVerifyRequest = Partial<Pick<BackupCheckRequest, 'settings' | 'credentials' | 'takenAtMs'>>;
 
 export interface BackupVerifyProgress extends ReadBackProgress {
   /** The node that reads. */
@@ -150,7 +150,7 @@ class BackupWriter {
   }
 
   /** Faults: BACKUP_VERIFY_UNKNOWN. */
-  verify({ settings, credentials }: BackupVerifyRequest): BackupVerifyProgress {
+  verify({ settings, credentials, takenAtMs }: BackupVerifyRequest): BackupVerifyProgress {
     const { wire, openPlace } = this.#options;
     const last = this.#verifying;
     if (last !== undefined && (settings === undefined || last.isDone === undefined)) return last;
@@ -165,7 +165,7 @@ class BackupWriter {
       skippedCount: 0,
       damaged: [],
     };
-    void readBackAllFiles(this.#readBackContext(openPlace(backupPlaceOf(settings, credentials))), progress)
+    void readBackAllFiles(this.#readBackContext(openPlace(backupPlaceOf(settings, credentials))), progress, takenAtMs)
       .catch((error: unknown) => (progress.error = errorMessageOf(error)))
       .finally(() => {
         progress.isDone = true;

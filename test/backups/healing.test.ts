@@ -103,23 +103,58 @@ test('verify names each kind of damaged file, and removes the mark of one that w
   t.deepEqual(files, intact);
 });
 
-for (const suffix of ['.backup', '.piece', '.pack', '.chunk'])
-  test(`verify and the next backup give a damaged ${suffix} file the same fingerprint, and another missing file another`, async (t) => {
-    const { files, lab, damage } = labWith({ keep: 3 });
-    await lab.backUp();
-    const intact = new Map(files);
-    const path = damage(suffix);
-    await lab.verify();
-    lab.pages.set(100, 7);
-    const { damageFingerprint } = writtenBackupFields(await lab.backUp(), lab.request.settings, undefined);
-    t.is(damageFingerprint, damageFingerprintOf((await lab.verify()).damaged));
+/** Two backups, each with its own page and its own image. */
+async function twoBackups() {
+  const made = labWith({ keep: 5 });
+  const first = await made.lab.backUp();
+  made.lab.pages.set(100, 7);
+  made.lab.archives.set('v2', Buffer.from('another archive'));
+  return { ...made, first, last: await made.lab.backUp() };
+}
 
-    files.set(path, intact.get(path)!);
-    files.delete([...files.keys()].findLast((name) => name.endsWith('.pack'))!);
-    const { damaged } = await lab.verify();
-    t.is(damaged.length, 1);
-    t.not(damageFingerprint, damageFingerprintOf(damaged));
+const FILE_FAULTS: Record<string, (files: Map<string, Uint8Array>, path: string) => unknown> = {
+  deleted: (files, path) => files.delete(path),
+  truncated: (files, path) => files.set(path, files.get(path)!.subarray(0, 10)),
+  changed: (files, path) => files.set(path, files.get(path)!.with(-2, files.get(path)!.at(-2)! ^ 1)),
+};
+
+for (const [fault, inject] of Object.entries(FILE_FAULTS))
+  test(`verify names any file that is ${fault}, and the next backup is whole and reports the same damage`, async (t) => {
+    const { size } = (await twoBackups()).files;
+    for (let at = 0; at < size; at += 1) {
+      const { files, target, lab, first, last } = await twoBackups();
+      const path = [...files.keys()][at]!;
+      inject(files, path);
+      const isOptional = path.endsWith('.json') || path === backupName(CLUSTER_ID, first.takenAtMs);
+      t.deepEqual((await lab.verify(last.takenAtMs)).damaged, fault === 'deleted' && isOptional ? [] : [path]);
+
+      const next = await lab.backUp(1000);
+      const { damageFingerprint = damageFingerprintOf([]) } = writtenBackupFields(
+        next,
+        lab.request.settings,
+        undefined,
+      );
+      t.is(damageFingerprint, damageFingerprintOf((await lab.verify(next.takenAtMs)).damaged), path);
+      t.is(next.kept?.goodAtMs, next.takenAtMs, path);
+      t.deepEqual(await lab.restoreVolume(target, next.takenAtMs), lab.pages, path);
+      for (const [digest, archive] of lab.archives)
+        t.deepEqual(await lab.restoreImage(target, next.takenAtMs, digest), archive, path);
+    }
   });
+
+test('verify and the next backup report a volume whose folders are lost, also if it is no longer backed up', async (t) => {
+  const { files, lab } = await twoBackups();
+  for (const path of files.keys()) if (path.includes('/pvc-1/')) files.delete(path);
+  const { damaged } = await lab.verify();
+  lab.request.settings.volumes = false;
+  t.like((await lab.backUp()).kept, { damagedCount: 2, damageFingerprint: damageFingerprintOf(damaged) });
+});
+
+test('the fingerprint of damage depends on which files are damaged, and not on their order', (t) => {
+  const [a, b, c] = ['blocks/pvc-1/1.pack', 'blocks/pvc-1/2.pack', 'blocks/pvc-2/2.pack'] as const;
+  t.is(damageFingerprintOf([a, b]), damageFingerprintOf([b, a]));
+  t.not(damageFingerprintOf([a, b]), damageFingerprintOf([a, c]));
+});
 
 test('a lost block costs one block, makes no backup good, and pushes out none that has it', async (t) => {
   const { target, lab } = labWith({ keep: 2 });

@@ -146,9 +146,12 @@ export class WriterLab {
     return { pages: inOrder(this.#filled), loss };
   }
 
-  /** Reads all files, and returns the result. */
-  async verify(): Promise<BackupVerifyProgress> {
-    const progress = (await this.#handlers.get(BACKUP_VERIFY_RPC)!('a', this.request)) as BackupVerifyProgress;
+  /** Reads all files, and returns the result. `takenAtMs` is that of the last backup. */
+  async verify(takenAtMs?: number): Promise<BackupVerifyProgress> {
+    const progress = (await this.#handlers.get(BACKUP_VERIFY_RPC)!('a', {
+      ...this.request,
+      takenAtMs,
+    })) as BackupVerifyProgress;
     while (progress.isDone !== true) await new Promise(setImmediate);
     return progress;
   }

@@ -115,6 +115,14 @@ needs('root, FUSE, loop devices, kubectl, curl and MinIO', canRun)(
 
       await inVolume(lab, 'shop', 'dd if=/dev/urandom of=base/table bs=4k count=1 conv=notrunc,fsync');
       t.regex(await kontiki(0, 'backup', 'now'), /^backup: the last good one is/);
+
+      const listed = JSON.parse(await kontiki(0, 'backup', 'list', '--json')) as BackupListResponse;
+      const last = listed.backups
+        .map(({ name }) => name)
+        .toSorted()
+        .at(-1);
+      exited(0, await lab.exec('curl', '--silent', '--fail', ...CURL_S3_FLAGS, '-X', 'DELETE', `${bucket}/${last}`));
+      t.regex(await kontiki(1, 'backup', 'verify'), new RegExp(`^DAMAGED ${last}$[^]*^writing a new backup`, 'm'));
     } finally {
       await lab.kontiki('down');
       await lab.close();

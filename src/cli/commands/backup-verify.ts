@@ -34,7 +34,7 @@ export async function verifyBackups(
     ...damaged.slice(0, NAMED_MAX).map((path) => `DAMAGED ${path}`),
     ...(damaged.length > NAMED_MAX ? [`DAMAGED ${damaged.length - NAMED_MAX} more; --json lists all`] : []),
     ...(skippedCount > 0 ? [`NOT CHECKED: ${skippedCount} files of a key that the cluster no longer has`] : []),
-    ...(damaged.length > 0 && !isReplaced ? ['writing a new backup, which sends that data again'] : []),
+    ...(damaged.length > 0 && !isReplaced ? ['writing a new backup, which will not need these files'] : []),
     ...(isReplaced ? ['this damage is known, and only older backups need these files'] : []),
     ...(isRepaired ? ['writing a new backup, which clears the report of damage'] : []),
   ];

@@ -204,7 +204,7 @@ function describeReadBack(backups: ScheduledBackupStatus): string[] {
   const names = firstOf(affected.split(', ').toReversed(), Number(affectedCount));
   return [
     damaged &&
-      `BACKUP DAMAGED: ${damaged} ${damaged === '1' ? 'file is' : 'files are'} missing or unreadable, and these backups restore only in part: ${names}`,
+      `BACKUP DAMAGED: ${damaged} ${damaged === '1' ? 'file is' : 'files are'} missing or unreadable, and these backups may not restore whole: ${names}`,
     lagDays === undefined
       ? readBackAt && 'backup: older files are read back in turn, each within three weeks'
       : `BACKUP reading back is ${lagDays} days behind: raise 'readBackGiB' in the settings`,
