@@ -107,8 +107,8 @@ async function planVolumePruning(
     const damaged = header === undefined ? [name] : await files.add(header);
     if (!referenced.has(name)) continue;
     damage.add(folder, name, marked.has(name) && !(header && isRootIndex(header)) ? [name] : damaged);
-    // A header that cannot be read today may be readable again, or by a newer release, and then needs its packs.
-    if (reading.state === 'damaged') isKnown = false;
+    // An index that cannot be read today may be put back, or be read by a newer release, and then needs its packs.
+    isKnown &&= reading.state === 'read';
   }
   for (const backup of run.kept)
     if (damage.indexes.has(`${folder}/${volumeIndexOf(backup, id, indexes)}`)) damage.backups.add(backup.time);
@@ -156,7 +156,7 @@ async function collectImages({ kept }: BackupRoots, of: BackupFolder, damage: Ba
     for (const chunk of chunks) needed.add(chunk);
     if (!referenced.has(name)) continue;
     damage.add(folder, name, reading.state === 'read' ? chunks.filter((chunk) => !usable.has(chunk)) : [name]);
-    if (reading.state === 'damaged') isKnown = false;
+    isKnown &&= reading.state === 'read';
   }
   for (const backup of kept)
     if (damage.indexes.has(`${folder}/${imageIndexOf(backup, indexes)}`)) damage.backups.add(backup.time);

@@ -2,7 +2,7 @@
  * Finds the missing files from which a restore begins: the last backup, and the indexes that manifests name. No index names
  * these, so reading all that is there cannot show their loss.
  */
-import { backupContentFolder, backupName, formatBackupTimestamp, indexesAmong } from './backup-names.ts';
+import { backupContentFolder, backupName, formatBackupTimestamp, indexesAmong, indexNameOf } from './backup-names.ts';
 import { BackupCatalogReader } from './catalog.ts';
 import { imageIndexOf, storedVolumesOf, volumeIndexOf } from './manifest.ts';
 import type { BackupTarget } from './target.ts';
@@ -12,19 +12,23 @@ interface BackupsAtPlace {
   clusterId: string;
 }
 
-/** Returns their paths. `lastMs` is the time of the last backup that was written to this place, if that is known. */
-export async function findMissingRoots(place: BackupsAtPlace, lastMs: number | undefined): Promise<string[]> {
-  const missing = await listMissing(place, lastMs);
-  // A backup may have been pruned between two listings.
-  return missing.size === 0 ? [] : [...missing.intersection(await listMissing(place, lastMs))];
+/** What the cluster has recorded of the last backup that it wrote to a place. */
+export interface RecordedBackup {
+  takenAtMs: number;
+  /** What the backup had. If given, the files of its volumes and images are checked too. */
+  content?: { volumeCount: number; hasImages: boolean };
 }
 
-async function listMissing({ target, clusterId }: BackupsAtPlace, lastMs: number | undefined): Promise<Set<string>> {
+/** Returns their paths. */
+export async function findMissingRoots(place: BackupsAtPlace, last: Partial<RecordedBackup>): Promise<string[]> {
+  const missing = await listMissing(place, last);
+  // A backup may have been pruned between two listings.
+  return missing.size === 0 ? [] : [...missing.intersection(await listMissing(place, last))];
+}
+
+async function listMissing({ target, clusterId }: BackupsAtPlace, last: Partial<RecordedBackup>): Promise<Set<string>> {
   const { backups, indexes } = await new BackupCatalogReader(clusterId).read(target);
   const missing = new Set<string>();
-  // Only a newer backup prunes it.
-  if (lastMs !== undefined && backups.every(({ time }) => time < formatBackupTimestamp(lastMs)))
-    missing.add(backupName(clusterId, lastMs));
   const expect = (folder: string, name: string | undefined, present: readonly string[]): void => {
     if (name !== undefined && !present.includes(name)) missing.add(`${folder}/${name}`);
   };
@@ -36,6 +40,17 @@ async function listMissing({ target, clusterId }: BackupsAtPlace, lastMs: number
       const present = indexes.get(id) ?? [];
       expect(`${backupContentFolder(clusterId, 'volumes')}/${id}`, volumeIndexOf(backup, id, present), present);
     }
+  }
+  const { takenAtMs, content } = last;
+  if (takenAtMs === undefined) return missing;
+  const time = formatBackupTimestamp(takenAtMs);
+  // Only a newer backup prunes the last one.
+  if (backups.every((backup) => backup.time < time)) missing.add(backupName(clusterId, takenAtMs));
+  if (content !== undefined && backups.some((backup) => backup.time === time && backup.manifest === undefined)) {
+    // Releases before 0.5.0 wrote no manifest, so its absence counts only if content has gone with it.
+    const volumeCount = [...indexes.values()].filter((names) => names.includes(indexNameOf(time))).length;
+    if (volumeCount < content.volumeCount || (content.hasImages && imageIndexes.length === 0))
+      missing.add(`${backupContentFolder(clusterId, 'manifests')}/${time}.0.json`);
   }
   return missing;
 }

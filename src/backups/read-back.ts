@@ -13,7 +13,7 @@ import { backupContentFolder, backupTimeFromName, indexesAmong } from './backup-
 import { damageMarkOf, markAsDamaged, markedAsDamaged, readOrFindDamage } from './damage.ts';
 import { deriveImageBackupKey, readImageIndex } from './images.ts';
 import { manifestFolderOf, manifestsAmong, readManifestFile } from './manifest.ts';
-import { findMissingRoots } from './missing-roots.ts';
+import { findMissingRoots, type RecordedBackup } from './missing-roots.ts';
 import { IndexFiles } from './ranges/index-files.ts';
 import { PACK_PAGES } from './ranges/pack-writer.ts';
 import { type CompressionCodec, readSealedFile, type SealedFolder } from './sealed-files.ts';
@@ -106,14 +106,11 @@ export async function readBackDueFiles(
   return { position, hasFound };
 }
 
-/**
- * Reads every file now, also those that are marked: one that was put back from a copy loses its mark. `lastMs` is the time
- * of the last backup that was written to this place.
- */
+/** Reads every file now, also those that are marked: one that was put back from a copy loses its mark. */
 export async function readBackAllFiles(
   context: ReadBackContext,
   progress: ReadBackProgress,
-  lastMs?: number,
+  last: Partial<RecordedBackup>,
 ): Promise<void> {
   const files = await listStoredFiles(context, () => true);
   progress.totalBytes = files.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -128,7 +125,7 @@ export async function readBackAllFiles(
   // A file that was pruned meanwhile is no damage.
   if (absent.size > 0)
     for (const { path } of await listStoredFiles(context, (one) => absent.has(one))) progress.damaged.push(path);
-  for (const path of await findMissingRoots(context, lastMs)) progress.damaged.push(path);
+  progress.damaged = [...new Set([...progress.damaged, ...(await findMissingRoots(context, last))])];
 }
 
 async function check(file: StoredFile): Promise<'read' | 'absent' | 'damaged'> {

@@ -9,6 +9,7 @@ import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { BackupCoverage } from './coverage.ts';
 import type { BackupSettings } from './settings.ts';
 import type { WrittenBackup } from './backup-outcome.ts';
+import type { RecordedBackup } from './missing-roots.ts';
 import { backupAddressOf } from './place.ts';
 import type { ReadBackPosition } from './read-back.ts';
 
@@ -133,6 +134,11 @@ export function isPlaceOf({ place = '' }: BackupStatusRecord, { directory = '', 
   const { from } = backupAddressOf(s3 === undefined ? { directory: directory.replace(/\/?$/, '/') } : { s3 });
   return place.startsWith(`${from}kontiki-`);
 }
+
+export const recordedContentOf = ({ volumes, images }: BackupStatusRecord): Required<RecordedBackup>['content'] => ({
+  volumeCount: Number(volumes ?? 0),
+  hasImages: Number(images) > 0,
+});
 
 export function readBackPositionOf(record: BackupStatusRecord): ReadBackPosition | undefined {
   const { readBackAt = '', readBackUntil = '', readBackSpentUntil = '' } = record;

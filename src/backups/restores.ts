@@ -33,7 +33,7 @@ import type { BackupAtPlace, ImageBackups } from './image-backups.ts';
 import { type BackupPlaceOpener, locateBackups } from './locate.ts';
 import type { BackupPlace } from './place.ts';
 import { PlannedRestores } from './planned-restores.ts';
-import { isPlaceOf, readBackupStatusRecord } from './record.ts';
+import { isPlaceOf, readBackupStatusRecord, recordedContentOf } from './record.ts';
 import { withNamespaceImages } from './restore-images.ts';
 import {
   type BackupListResponse,
@@ -139,7 +139,7 @@ export class RestoreService {
         'never',
       );
     const last = record.writtenAt !== undefined &&
-      isPlaceOf(record, settings) && { takenAtMs: Date.parse(record.writtenAt) };
+      isPlaceOf(record, settings) && { takenAtMs: Date.parse(record.writtenAt), content: recordedContentOf(record) };
     const request: BackupVerifyRequest =
       given === undefined ? { settings, credentials: await readS3Credentials(client, settings), ...last } : {};
     return await wire.request(member, BACKUP_VERIFY_RPC, request, { timeoutMs: NOW_MS });

@@ -24,6 +24,7 @@ import {
   BackupStatusWriter,
   formatRecordTime,
   isPlaceOf,
+  recordedContentOf,
   lacksContent,
   readBackPositionOf,
   recordedList,
@@ -361,7 +362,7 @@ class LeaderSchedule {
         settings,
         credentials: await readS3Credentials(client, settings),
         takenAtMs: Date.parse(writtenAt),
-        ...(isDeep && { content: { volumeCount: Number(known.volumes ?? 0), hasImages: Number(known.images) > 0 } }),
+        ...(isDeep && { content: recordedContentOf(known) }),
       };
       const member = this.#memberOf(settings.s3 === undefined ? known.node : settings.node);
       const answer = await wire.request(member, BACKUP_CHECK_RPC, request, { timeoutMs: CHECK_TIMEOUT_MS });

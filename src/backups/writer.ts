@@ -21,6 +21,7 @@ import { summarizeKeptBackups, type WrittenBackup } from './backup-outcome.ts';
 import { markedAsDamaged } from './damage.ts';
 import { type BackupPlaceOpener, findBackupAgain } from './locate.ts';
 import { type BackupManifest, findManifest, manifestFolderOf, snapshotsAwaitedBy } from './manifest.ts';
+import type { RecordedBackup } from './missing-roots.ts';
 import { listNeededFiles } from './needed-files.ts';
 import { backupAddressOf } from './place.ts';
 import { PlaceTurns } from './place-turns.ts';
@@ -56,11 +57,7 @@ export interface BackupWriteRequest {
   nextInMs?: number;
 }
 
-export interface BackupCheckRequest extends Pick<BackupWriteRequest, 'settings' | 'credentials'> {
-  takenAtMs: number;
-  /** What the backup had. If given, the files of its volumes and images are checked too. */
-  content?: { volumeCount: number; hasImages: boolean };
-}
+export type BackupCheckRequest = Pick<BackupWriteRequest, 'settings' | 'credentials'> & RecordedBackup;
 
 export interface BackupCheckResult {
   /** What is missing; absent if the backup is there. */
@@ -68,7 +65,7 @@ export interface BackupCheckResult {
 }
 
 /** With a place, it starts to read all files there, unless that is under way. The answer is the progress. */
-export type BackupVerifyRequest = Partial<Pick<BackupCheckRequest, 'settings' | 'credentials' | 'takenAtMs'>>;
+export type BackupVerifyRequest = Partial<BackupCheckRequest>;
 
 export interface BackupVerifyProgress extends ReadBackProgress {
   /** The node that reads. */
@@ -150,7 +147,7 @@ class BackupWriter {
   }
 
   /** Faults: BACKUP_VERIFY_UNKNOWN. */
-  verify({ settings, credentials, takenAtMs }: BackupVerifyRequest): BackupVerifyProgress {
+  verify({ settings, credentials, ...recorded }: BackupVerifyRequest): BackupVerifyProgress {
     const { wire, openPlace } = this.#options;
     const last = this.#verifying;
     if (last !== undefined && (settings === undefined || last.isDone === undefined)) return last;
@@ -165,7 +162,7 @@ class BackupWriter {
       skippedCount: 0,
       damaged: [],
     };
-    void readBackAllFiles(this.#readBackContext(openPlace(backupPlaceOf(settings, credentials))), progress, takenAtMs)
+    void readBackAllFiles(this.#readBackContext(openPlace(backupPlaceOf(settings, credentials))), progress, recorded)
       .catch((error: unknown) => (progress.error = errorMessageOf(error)))
       .finally(() => {
         progress.isDone = true;

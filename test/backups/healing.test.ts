@@ -108,6 +108,7 @@ async function twoBackups() {
   const made = labWith({ keep: 5 });
   const first = await made.lab.backUp();
   made.lab.pages.set(100, 7);
+  made.lab.archives.delete('v1');
   made.lab.archives.set('v2', Buffer.from('another archive'));
   return { ...made, first, last: await made.lab.backUp() };
 }
@@ -119,14 +120,15 @@ const FILE_FAULTS: Record<string, (files: Map<string, Uint8Array>, path: string)
 };
 
 for (const [fault, inject] of Object.entries(FILE_FAULTS))
-  test(`verify names any file that is ${fault}, and the next backup is whole and reports the same damage`, async (t) => {
+  test(`verify names any file that is ${fault}, the next backup is whole and reports the same, and putting it back heals`, async (t) => {
     const { size } = (await twoBackups()).files;
     for (let at = 0; at < size; at += 1) {
       const { files, target, lab, first, last } = await twoBackups();
       const path = [...files.keys()][at]!;
+      const intact = files.get(path)!;
       inject(files, path);
       const isOptional = path.endsWith('.json') || path === backupName(CLUSTER_ID, first.takenAtMs);
-      t.deepEqual((await lab.verify(last.takenAtMs)).damaged, fault === 'deleted' && isOptional ? [] : [path]);
+      t.deepEqual((await lab.verify(last)).damaged, fault === 'deleted' && isOptional ? [] : [path]);
 
       const next = await lab.backUp(1000);
       const { damageFingerprint = damageFingerprintOf([]) } = writtenBackupFields(
@@ -134,11 +136,16 @@ for (const [fault, inject] of Object.entries(FILE_FAULTS))
         lab.request.settings,
         undefined,
       );
-      t.is(damageFingerprint, damageFingerprintOf((await lab.verify(next.takenAtMs)).damaged), path);
+      t.is(damageFingerprint, damageFingerprintOf((await lab.verify(next)).damaged), path);
       t.is(next.kept?.goodAtMs, next.takenAtMs, path);
       t.deepEqual(await lab.restoreVolume(target, next.takenAtMs), lab.pages, path);
       for (const [digest, archive] of lab.archives)
         t.deepEqual(await lab.restoreImage(target, next.takenAtMs, digest), archive, path);
+
+      // Nothing that the file names has been pruned meanwhile. Deleting a backup's own file removes that backup.
+      if (fault === 'deleted' && path.endsWith('.backup')) continue;
+      files.set(path, intact);
+      t.deepEqual((await lab.verify(next)).damaged, [], path);
     }
   });
 
@@ -149,6 +156,14 @@ test('verify and the next backup report a volume whose folders are lost, also if
   lab.request.settings.volumes = false;
   t.like((await lab.backUp()).kept, { damagedCount: 2, damageFingerprint: damageFingerprintOf(damaged) });
 });
+
+for (const kind of ['volumes', 'images'])
+  test(`verify names the manifest of the last backup if it is lost together with the ${kind}`, async (t) => {
+    const { files, lab, last } = await twoBackups();
+    const manifest = [...files.keys()].findLast((path) => path.endsWith('.json'));
+    for (const path of files.keys()) if (path.includes('-manifests/') || path.includes(`-${kind}/`)) files.delete(path);
+    t.deepEqual((await lab.verify(last)).damaged, [manifest]);
+  });
 
 test('the fingerprint of damage depends on which files are damaged, and not on their order', (t) => {
   const [a, b, c] = ['blocks/pvc-1/1.pack', 'blocks/pvc-1/2.pack', 'blocks/pvc-2/2.pack'] as const;

@@ -120,8 +120,12 @@ export class WriterLab {
     return (await this.#handlers.get(BACKUP_WRITE_RPC)!('a', this.request)) as WrittenBackup;
   }
 
-  async check({ takenAtMs, images }: WrittenBackup): Promise<BackupCheckResult> {
-    const request = { ...this.request, takenAtMs, content: { volumeCount: 1, hasImages: images !== undefined } };
+  #requestAbout({ takenAtMs, images }: WrittenBackup): object {
+    return { ...this.request, takenAtMs, content: { volumeCount: 1, hasImages: images !== undefined } };
+  }
+
+  async check(last: WrittenBackup): Promise<BackupCheckResult> {
+    const request = this.#requestAbout(last);
     return (await this.#handlers.get(BACKUP_CHECK_RPC)!('a', request)) as BackupCheckResult;
   }
 
@@ -146,12 +150,10 @@ export class WriterLab {
     return { pages: inOrder(this.#filled), loss };
   }
 
-  /** Reads all files, and returns the result. `takenAtMs` is that of the last backup. */
-  async verify(takenAtMs?: number): Promise<BackupVerifyProgress> {
-    const progress = (await this.#handlers.get(BACKUP_VERIFY_RPC)!('a', {
-      ...this.request,
-      takenAtMs,
-    })) as BackupVerifyProgress;
+  /** Reads all files, and returns the result. */
+  async verify(last?: WrittenBackup): Promise<BackupVerifyProgress> {
+    const request = last === undefined ? this.request : this.#requestAbout(last);
+    const progress = (await this.#handlers.get(BACKUP_VERIFY_RPC)!('a', request)) as BackupVerifyProgress;
     while (progress.isDone !== true) await new Promise(setImmediate);
     return progress;
   }

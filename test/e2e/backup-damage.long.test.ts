@@ -123,6 +123,10 @@ needs('root, FUSE, loop devices, kubectl, curl and MinIO', canRun)(
         .at(-1);
       exited(0, await lab.exec('curl', '--silent', '--fail', ...CURL_S3_FLAGS, '-X', 'DELETE', `${bucket}/${last}`));
       t.regex(await kontiki(1, 'backup', 'verify'), new RegExp(`^DAMAGED ${last}$[^]*^writing a new backup`, 'm'));
+
+      const elsewhere = { spec: { backups: { s3: { prefix: 'empty/' } } } };
+      exited(0, await lab.kubectl('patch', 'settings', 'cluster', '--type=merge', '-p', JSON.stringify(elsewhere)));
+      t.regex(await kontiki(1, 'backup', 'verify'), /finds no backup to verify/);
     } finally {
       await lab.kontiki('down');
       await lab.close();

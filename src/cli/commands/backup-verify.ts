@@ -25,12 +25,14 @@ export async function verifyBackups(
   }: { isJson: boolean; backUpNow: () => Promise<ScheduledBackupStatus>; known: ScheduledBackupStatus | undefined },
 ): Promise<number> {
   const { node, doneBytes, fileCount, skippedCount, damaged } = await readAll(layout);
+  if (fileCount + skippedCount + damaged.length === 0)
+    throw new Fault('BACKUP_ABSENT', `${node} finds no backup to verify; 'kontiki backup now' writes one`, 'never');
   // Each further backup would push an older, intact one out of the retention.
   const isReplaced = isDamageReplaced(damaged, known);
   // Only a backup rewrites the status, which would go on naming damage that has been repaired.
   const isRepaired = damaged.length === 0 && known?.damaged !== undefined;
   const lines = [
-    `${node} has read ${fileCount} files, ${formatMebibytes(doneBytes)}: ${damaged.length || 'none'} damaged or missing`,
+    `${node} has read ${fileCount} ${fileCount === 1 ? 'file' : 'files'}, ${formatMebibytes(doneBytes)}: ${damaged.length || 'none'} damaged or missing`,
     ...damaged.slice(0, NAMED_MAX).map((path) => `DAMAGED ${path}`),
     ...(damaged.length > NAMED_MAX ? [`DAMAGED ${damaged.length - NAMED_MAX} more; --json lists all`] : []),
     ...(skippedCount > 0 ? [`NOT CHECKED: ${skippedCount} files of a key that the cluster no longer has`] : []),
