@@ -2,6 +2,7 @@
  * The modules of earlier releases that are no longer at their path. Every file of the npm package can be imported, so
  * package.mjs fills the former paths in dist/. test/docs/former-modules.integration.test.ts finds a module that is missing here.
  */
+import { readdirSync } from 'node:fs';
 
 /** The modules that were in src/backups up to 0.6.0, by the folder that has them now under the same name. */
 const BACKUP_FOLDERS = {
@@ -84,8 +85,35 @@ const BACKUP_FOLDERS = {
   ],
 };
 
+/** The folders and files that have moved since 0.7.0: the present path, and the former one. The first that fits counts. */
+const MOVES: readonly (readonly [present: string, former: string])[] = [
+  ['src/sim/fault-kinds.ts', 'src/lab/faults.ts'],
+  ['src/sim/victims.ts', 'src/lab/victims.ts'],
+  ['src/sim/work-costs.ts', 'src/lab/work-costs.ts'],
+  ['src/sim/deterministic-code.ts', 'src/lab/sim/lab/deterministic-code.ts'],
+  ['src/sim/', 'src/lab/sim/'],
+  ['src/search/volumes/', 'src/lab/sim/volumes/'],
+  ['src/search/backups/', 'src/lab/sim/backups/'],
+  ['src/search/visits/', 'src/lab/sim/visits/'],
+  ['src/search/', 'src/lab/sim/search/'],
+  ['src/lab/exhaustive/trace.ts', 'src/lab/sim/search/actors/trace.ts'],
+  ['src/lab/simulated/', 'src/lab/sim/lab/'],
+  ['src/lab/controllers/simulated/', 'src/lab/sim/controllers/'],
+  ['src/node/network/firewall-probe.ts', 'src/node/health/firewall-probe.ts'],
+  ['src/health/', 'src/node/health/'],
+];
+
+const movedModules = readdirSync(new URL('../src', import.meta.url), { recursive: true, encoding: 'utf8' })
+  .filter((name) => name.endsWith('.ts'))
+  .flatMap((name): [string, string[]][] => {
+    const path = `src/${name}`;
+    const move = MOVES.find(([present]) => path.startsWith(present));
+    return move === undefined ? [] : [[path.replace(...move), [path]]];
+  });
+
 /** The former path passes on the exports of these modules, which have what is left of its code. */
 export const RENAMED_MODULES: Readonly<Record<string, readonly string[]>> = {
+  ...Object.fromEntries(movedModules),
   'src/api/validation/ephemeral.ts': ['src/api/validation/fields/pod-updates.ts'],
   'src/api/validation/pod.ts': ['src/api/validation/fields/pod-updates.ts'],
   'src/api/validation/resize.ts': ['src/api/validation/fields/pod-resize.ts'],
@@ -102,7 +130,7 @@ export const RENAMED_MODULES: Readonly<Record<string, readonly string[]>> = {
   'src/drivers/docker/single-containers.ts': ['src/drivers/docker/sandboxless-containers.ts'],
   'src/kubelet/figures.ts': ['src/kubelet/metric-values.ts'],
   'src/lab/lab.ts': ['src/lab/campaign.ts', 'src/lab/read.ts', 'src/lab/report.ts'],
-  'src/lab/sim/lab/rollouts.ts': ['src/lab/sim/lab/deployment.ts'],
+  'src/lab/sim/lab/rollouts.ts': ['src/lab/simulated/deployment.ts'],
   'src/node/settings/setting-values.ts': ['src/node/settings/setting-row.ts'],
   'src/server/apiserver/carried.ts': ['src/server/apiserver/agent-requests.ts'],
   'src/volumes/process/regions.ts': ['src/volumes/process/file-io.ts'],
@@ -114,8 +142,8 @@ export const MODULES_MOVED_TO_TESTS: Readonly<Record<string, string>> = {
   'actors/deployment/plan.ts': 'test/actors/machines/deployment-plan.ts',
   'actors/job/plan.ts': 'test/actors/machines/job-plan.ts',
   'src/api/effects/page.ts': 'test/support/fields-page.ts',
-  'src/lab/sim/federation/clusters.ts': 'test/lab/sim/federation/clusters.ts',
-  'src/lab/sim/federation/run.ts': 'test/lab/sim/federation/run.ts',
+  'src/lab/sim/federation/clusters.ts': 'test/sim/federation/clusters.ts',
+  'src/lab/sim/federation/run.ts': 'test/sim/federation/run.ts',
 };
 
 /** Internal modules whose code is gone. Their paths do not resolve. */

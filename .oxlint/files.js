@@ -8,7 +8,7 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const USERS = ['src', 'actors', 'test', '.build', '.ci', 'cluster-config'];
 /** Modules that users import for their rules, policies, cores and controllers, and generated ones: their exports need no user here. */
 const PUBLIC =
-  /^(src\/api\/(objects|facts)\/|src\/consensus\/raft\/|src\/lab\/sim\/cores\/core\.ts|actors\/(scheduler\/(policy|scheduler)|controllers\/controllers)\.ts)/;
+  /^(src\/api\/(objects|facts)\/|src\/consensus\/raft\/|src\/sim\/cores\/core\.ts|actors\/(scheduler\/(policy|scheduler)|controllers\/controllers)\.ts)/;
 
 /** The path from the root of the repository; undefined for a file that is not part of the product. */
 function productPath({ filename }) {

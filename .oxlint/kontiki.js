@@ -69,7 +69,23 @@ const MAY_IMPORT = {
   page: ['base', 'dashboard', 'lab', 'pkg:*'],
   // A restore reads the objects of a backup as the registry stores them.
   backups: ['base', 'api', 'client', 'consensus', 'cluster', 'server', 'network', 'volumes', 'pkg:fast-xml-parser'],
+  // Diagnoses, incidents and their notifications. The node gives it the parts that it looks at.
+  health: [
+    'base',
+    'api',
+    'consensus',
+    'client',
+    'cluster',
+    'actors/scheduler',
+    'kubelet',
+    'network',
+    'server',
+    'telemetry',
+    'dashboard',
+    'backups',
+  ],
   node: [
+    'health',
     'backups',
     'base',
     'api',
@@ -98,35 +114,50 @@ const MAY_IMPORT = {
     'volumes',
     'backups',
     'dashboard',
+    'health',
     'node',
     'drivers',
     'pkg:yaml',
     'node:*',
   ],
-  // An experiment is data; what plays it is given to it.
-  lab: ['base', 'pkg:yaml'],
-  // The scheduler decides, in a loop without nodes.
-  'lab/workload': ['base', 'api', 'actors/scheduler', 'lab'],
-  // Experiments on controllers speak the API, with the simulator or with real processes.
-  'lab/controllers': ['base', 'api', 'lab', 'pkg:yaml'],
-  // The API server and the controllers, without nodes around them.
-  'lab/sim/controllers': ['base', 'api', 'consensus', 'client', 'actors', 'server', 'lab'],
-  // The controllers and the registry, one step at a time.
-  'lab/sim/search/actors': ['base', 'api', 'client', 'actors', 'server', 'lab'],
-  // The schedule and the writer of backups, around a model of volumes and places.
-  'lab/sim/backups': ['base', 'api', 'consensus', 'client', 'cluster', 'volumes', 'backups', 'lab'],
-  // The visits, the judge of health and the notifications, around a model of sites.
-  'lab/sim/visits': ['base', 'api', 'kubelet', 'network', 'dashboard', 'telemetry', 'node', 'lab'],
-  'lab/sim': [
-    'actors/safeguards.ts',
+  sim: [
     'base',
     'api',
     'consensus',
     'client',
     'federation',
-    'volumes',
+    'health',
     'node',
+    'actors/safeguards.ts',
+    'actors/lifecycles.ts',
+    'cluster/slow-leader.ts',
+  ],
+  search: ['base', 'api', 'consensus', 'client', 'federation', 'volumes', 'node', 'sim'],
+  // The controllers and the registry, one step at a time.
+  'search/actors': ['base', 'api', 'client', 'actors', 'server', 'sim', 'search'],
+  // The schedule and the writer of backups, around a model of volumes and places.
+  'search/backups': ['base', 'api', 'consensus', 'client', 'cluster', 'volumes', 'backups', 'sim', 'search'],
+  // The visits, the judge of health and the notifications, around a model of sites.
+  'search/visits': ['base', 'api', 'kubelet', 'network', 'dashboard', 'telemetry', 'health', 'sim', 'search'],
+  // An experiment is data; what plays it is given to it.
+  lab: ['base', 'sim', 'search', 'pkg:yaml'],
+  // The scheduler decides, in a loop without nodes.
+  'lab/workload': ['base', 'api', 'actors/scheduler', 'sim', 'lab'],
+  // Experiments on controllers speak the API, with the simulator or with real processes.
+  'lab/controllers': ['base', 'api', 'sim', 'lab', 'pkg:yaml'],
+  // The API server and the controllers, without nodes around them.
+  'lab/controllers/simulated': ['base', 'api', 'consensus', 'client', 'actors', 'server', 'sim', 'search', 'lab'],
+  // Measurements on simulated replicas, whole nodes and sites.
+  'lab/simulated': [
+    'base',
+    'api',
+    'consensus',
+    'client',
+    'federation',
+    'node',
+    'sim',
     'lab',
+    'actors/safeguards.ts',
     'actors/lifecycles.ts',
     'cluster/slow-leader.ts',
   ],

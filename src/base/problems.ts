@@ -1,7 +1,7 @@
 /**
  * A node's single list of persistent failures. Loops, work queues, helper processes and self-tests write to it. Every
  * health view displays this list and makes no health decisions of its own.
- * Read next: ports/problems.ts (the types), loop.ts (the main source), node/health/health.ts (where the list is
+ * Read next: ports/problems.ts (the types), loop.ts (the main source), health/health.ts (where the list is
  * published).
  */
 import { errorMessageOf } from './fault.ts';

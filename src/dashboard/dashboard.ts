@@ -7,7 +7,7 @@
  *   GET  /ui/openid…      single sign-on (openid.ts)
  *   …    /ui/clusters/…   requests to other clusters (clusters.ts)
  *   GET  /ui/api/overview problems, recent changes and free capacity, from the objects that the user may list
- *   GET  /ui/api/diagnoses each cause with the objects that it affects, for lists and `kontiki status` (node/health/why)
+ *   GET  /ui/api/diagnoses each cause with the objects that it affects, for lists and `kontiki status` (health/why)
  *   GET  /ui/api/find     finds objects by a part of their name
  *   GET  /ui/api/namespaces lists the namespaces in which the user may read something
  *   POST /ui/api/open     opens a port of a Pod in the browser (port-forwards.ts)

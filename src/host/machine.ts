@@ -9,7 +9,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { eventLoopLagSeconds } from '#src/drivers/clock.ts';
 import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
-import type { NodeProcessStats } from '#src/node/health/metrics.ts';
+import type { NodeProcessStats } from '#src/health/metrics.ts';
 import type { HostInfo } from '#src/node/node.ts';
 
 /** The ranges that the host already routes, so that the cluster can choose others. */

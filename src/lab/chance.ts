@@ -3,7 +3,7 @@
  * test. Two variants with the same seed therefore see the same faults, the same requests and the same delays on each
  * link.
  */
-import { createPrng, type Prng } from '#src/lab/sim/random.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
 import {
   CLIENTS,
   type DelayDistribution,
@@ -11,7 +11,7 @@ import {
   type ExperimentWorld,
   type FaultTimelineEntry,
 } from './experiment.ts';
-import type { InjectedFaultKind } from './faults.ts';
+import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 
 export interface TimedFault {
   atMs: number;

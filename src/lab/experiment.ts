@@ -6,10 +6,11 @@
  * Read next: read.ts (the file), chance.ts (why runs with the same seed are comparable), campaign.ts, results.ts,
  * report.ts.
  */
-import type { InjectedFaultKind } from './faults.ts';
+import type { ConsensusCoreChoice } from '#src/sim/cores/core.ts';
+import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { RunTimeline } from './timeline-data.ts';
 import type { Waterfall } from './waterfall/waterfall.ts';
-import type { WorkCosts } from './work-costs.ts';
+import type { WorkCosts } from '#src/sim/work-costs.ts';
 
 /** The conditions that are the same for every variant of a seed. Times are virtual milliseconds since the load began. */
 export interface ExperimentWorld {
@@ -165,12 +166,6 @@ export const EXPERIMENT_FAULTS: readonly InjectedFaultKind[] = [
   'remove',
   'last-heartbeat',
 ];
-
-/**
- * The consensus implementation under test: `kontiki` (only its Raft), the path of a module, or a program with its
- * arguments.
- */
-export type ConsensusCoreChoice = string | { run: string[] };
 
 /** One configuration under test: settings, rules or a policy. */
 export interface LabVariant {

@@ -1,8 +1,8 @@
 /** Reads an experiment's file (docs/laboratory.md), with the allowed values and the default of each field. */
+import type { ConsensusCoreChoice } from '#src/sim/cores/core.ts';
 import { agentNames, EXPERIMENT_RUN_REQUESTS_MAX, memberOrSiteNames } from './chance.ts';
 import {
   type ClientLoadSpec,
-  type ConsensusCoreChoice,
   EXPECTATION_STATISTICS,
   type Experiment,
   EXPERIMENT_FAULTS,
@@ -22,7 +22,7 @@ import { EXPERIMENT_MEASURES } from './measures.ts';
 import { DELAY_MS_MAX, locatedFile, readNetwork } from './read-network.ts';
 import { faultsOfTier, type LabCapabilities, rejectOtherSimTierFields } from './tiers.ts';
 import { rejectWhatCannotAct } from './variant-limits.ts';
-import { FITTED_WORK_COSTS, type WorkCosts } from './work-costs.ts';
+import { FITTED_WORK_COSTS, type WorkCosts } from '#src/sim/work-costs.ts';
 
 const MEMBERS_MAX = 9;
 const AGENTS_MAX = 20;

@@ -3,7 +3,7 @@
  * requests, fewer members, a more reliable network. This works with any target. Safety runs are shrunk by
  * sim/consensus/run.ts.
  */
-import { shrinkFailingCase } from '#src/lab/sim/engine.ts';
+import { shrinkFailingCase } from '#src/sim/engine.ts';
 import { generateTimedFaults } from './chance.ts';
 import type { ExperimentRun, ExperimentRunOutcome, ExperimentWorld, FaultTimelineEntry } from './experiment.ts';
 import type { ShrunkFailingRun } from './results.ts';

@@ -1,6 +1,6 @@
 /** The texts that `kontiki lab init` writes: a complete experiment, and a module with a rule to change. */
 import { EXPERIMENT_FAULTS } from './experiment.ts';
-import { FAULT_DESCRIPTIONS } from './faults.ts';
+import { FAULT_DESCRIPTIONS } from '#src/sim/fault-kinds.ts';
 import { EXPERIMENT_MEASURES } from './measures.ts';
 
 function listed(entries: [string, string][]): string {

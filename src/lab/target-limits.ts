@@ -3,7 +3,7 @@
  * file differently. All else is compared by test/lab/calibration.long.test.ts. Pure.
  */
 import { type ExperimentWorld, type LabVariant, worldOfVariant } from './experiment.ts';
-import type { InjectedFaultKind } from './faults.ts';
+import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import { DEFAULT_NETWORK } from './read-network.ts';
 import { DEFAULT_DURATION_MS, DEFAULT_SYNC_MS, WARMUP_MS_MIN } from './read.ts';
 import type { ExperimentResults } from './results.ts';

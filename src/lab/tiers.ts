@@ -1,6 +1,6 @@
 /** The capabilities of the code under test, and which fields of an experiment's file belong to which tier. */
 import { EXPERIMENT_FAULTS, type ExperimentWorld } from './experiment.ts';
-import type { InjectedFaultKind } from './faults.ts';
+import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { YamlField } from './fields.ts';
 
 type Tier = ExperimentWorld['tier'];

@@ -3,7 +3,7 @@
  * core lacks. Each such thing is refused, or named below the results, so that no figure is credited to it. Pure.
  */
 import { type Experiment, type LabVariant, worldOfVariant } from './experiment.ts';
-import type { InjectedFaultKind } from './faults.ts';
+import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { YamlField } from './fields.ts';
 
 const FAULTS_THAT_CORES_LACK: Partial<Record<InjectedFaultKind, string>> = {

@@ -13,7 +13,7 @@
  *
  * So Pod traffic only ever moves to a path that was just seen to work, and the choice survives restarts. Nodes of
  * earlier releases list nothing, and keep their routes.
- * Read next: node/health/machines-probe.ts (runs the rounds), drivers/dataplane/crossing.ts (the packets).
+ * Read next: health/machines-probe.ts (runs the rounds), drivers/dataplane/crossing.ts (the packets).
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodRoute, PodRouteTestResult } from '#src/base/ports/dataplane.ts';

@@ -32,7 +32,7 @@ import type { NodeOptions } from './options.ts';
 import { kubeletSettings } from './settings/kubelet-settings.ts';
 import type { NodeAddresses } from './network/network-address.ts';
 import { createNodeComponents, type NodeComponents } from './parts.ts';
-import { buildNodeStatus, type KontikiNodeStatus } from './health/status.ts';
+import { buildNodeStatus, type KontikiNodeStatus } from '#src/health/status.ts';
 import { JOIN_TOKEN_FILE, memberNameOf, readDiskTextFile } from '#src/cluster/identity.ts';
 import { sha256HexOfText } from '#src/cluster/join.ts';
 import { createReplicaLatencyMeter, type ReplicaLatencyMeter } from '#src/cluster/pace-meter.ts';
@@ -52,7 +52,7 @@ import { CONSENSUS_DIRECTORY } from './recovery/rebuild.ts';
 import { formatKontikiVersion } from './version.ts';
 
 export type { HostInfo, HostUsage, NodeOptions } from './options.ts';
-export type { KontikiNodeStatus } from './health/status.ts';
+export type { KontikiNodeStatus } from '#src/health/status.ts';
 
 export interface KontikiNode {
   /** Starts the node. Faults: those of its components, each with a remedy. */

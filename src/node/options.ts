@@ -15,10 +15,11 @@ import type { HostFreeResources } from '#src/kubelet/stats/disk-meter.ts';
 import type { NodeCpuAndMemoryUsage } from '#src/kubelet/stats/usage.ts';
 import type { BackupFolderDisk } from '#src/backups/places/directory-target.ts';
 import type { CompressionCodec } from '#src/backups/format/sealed-files.ts';
+import type { SelfTestImage } from '#src/health/container-probe.ts';
 import type { ControllerManager, ControllerManagerSetup } from './leader/controller-manager.ts';
 import type { NodeConfig } from './settings/config.ts';
 import type { StepRecorder } from './step-recorder.ts';
-import type { NodeProcessStats } from './health/metrics.ts';
+import type { NodeProcessStats } from '#src/health/metrics.ts';
 
 /**
  * Measures CPU time and memory: of the whole machine if the node has it to itself, or of the process if several nodes
@@ -92,15 +93,6 @@ export interface HostInfo {
   /** The files of the dashboard. If absent, this node serves no dashboard. */
   dashboard?: DashboardAssets;
   system?: { os: string; architecture: string; kernel: string; image: string; machineId: string; bootId: string };
-}
-
-/**
- * The image and command of the self-test container. The command takes a host and a port, and exits with 0 if it could
- * connect; otherwise it prints the reason.
- */
-export interface SelfTestImage {
-  image: string;
-  command: string[];
 }
 
 export interface NodeOptions {

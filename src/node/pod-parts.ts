@@ -22,11 +22,11 @@ import type { NodeOptions } from './options.ts';
 import { createUpstreamResolvers } from './settings/resolvers.ts';
 import type { IngressController } from '#src/network/ingress/ingress.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
-import { createNodeHealthMonitor, type MemberHealthState, type NodeHealthMonitor } from './health/health.ts';
-import { containerSelfTestProbe } from './health/container-probe.ts';
-import { firewallSelfTestProbe } from './health/firewall-probe.ts';
-import { crossHostSelfTestProbe } from './health/machines-probe.ts';
-import { ingressSelfTestProbe, networkSelfTestProbe, telemetrySelfTestProbe } from './health/probes.ts';
+import { createNodeHealthMonitor, type MemberHealthState, type NodeHealthMonitor } from '#src/health/health.ts';
+import { containerSelfTestProbe } from '#src/health/container-probe.ts';
+import { firewallSelfTestProbe } from './network/firewall-probe.ts';
+import { crossHostSelfTestProbe } from '#src/health/machines-probe.ts';
+import { ingressSelfTestProbe, networkSelfTestProbe, telemetrySelfTestProbe } from '#src/health/probes.ts';
 
 const NO_IPV6 = 'Pods here have no IPv6 addresses (setting network.ipv6): that needs root, and a kernel with IPv6';
 

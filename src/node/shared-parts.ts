@@ -54,7 +54,7 @@ import type { PreparedNetwork } from './membership/links.ts';
 import { sharedApiAddressOf } from './network/moving-addresses.ts';
 import type { NodeOptions } from './options.ts';
 import { createClusterKeySync } from './credentials/own-key.ts';
-import type { KontikiNodeStatus } from './health/status.ts';
+import type { KontikiNodeStatus } from '#src/health/status.ts';
 import { watchCompromises } from '#src/cluster/compromise.ts';
 
 /** The context that exists before a node's components are created. */

@@ -15,7 +15,7 @@ import { kindNamed, type Json } from '#test/support/api-object.ts';
 import { arbitraryObject } from './arbitrary-object.ts';
 import { encodeProtobuf } from './protobuf-encoder.ts';
 import { equal } from '#test/support/equal.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 

@@ -8,7 +8,7 @@ import { decodeObject } from '#src/api/decode.ts';
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
 import { encodeProtobufObject, encodeProtobufWatchEvent } from '#src/api/protobuf-encode.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { equal } from '#test/support/equal.ts';
 import { arbitraryObject } from './arbitrary-object.ts';
 

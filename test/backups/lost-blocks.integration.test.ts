@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describeLostBlocks } from '#src/backups/restore/lost-blocks.ts';
 import { uploadVolumeBackup } from '#src/backups/write/volume-packer.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { needs } from '#test/support/needs.ts';
 import { memoryStore } from './memory-place.ts';
 

@@ -9,8 +9,8 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
-import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import { pickWithPrng } from '#src/lab/sim/search/modelled.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
+import { pickWithPrng } from '#src/search/modelled.ts';
 import {
   planPreRestoreStateDeletion,
   planRestore,
@@ -18,7 +18,7 @@ import {
   type RestorePlan,
   type PreparedRestore,
 } from '#src/backups/restore/restore.ts';
-import { isLong } from '#test/lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import {
   claimText,
   dying,

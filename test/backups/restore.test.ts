@@ -13,8 +13,8 @@ import {
 import type { BackupVolumeReader } from '#src/backups/restore/restore-executor.ts';
 import { nextRehearsalNamespace, rehearseRestore } from '#src/backups/check/rehearsals.ts';
 import type { RestoreService } from '#src/backups/restore/restores.ts';
-import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createSimCrypto } from '#src/sim/crypto.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 
 const SHOP = `

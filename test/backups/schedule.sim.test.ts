@@ -3,7 +3,7 @@ import test from 'ava';
 import { openBackup } from '#src/backups/format/backup.ts';
 import { restorePlaceholderClaimRef } from '#src/backups/restore/set-aside.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
-import { SimApiClient } from '#src/lab/sim/api-client.ts';
+import { SimApiClient } from '#src/sim/api-client.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 

@@ -4,7 +4,7 @@ import { reportBackupProblems } from '#src/backups/schedule-problems.ts';
 import { updateVolumeStates, volumeBackupDeadlines, volumeStatesOf } from '#src/backups/volume-status.ts';
 import { formatByteProgress } from '#src/cli/commands/byte-progress.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimLog } from '#src/sim/log.ts';
 
 const day = (number: number): string => `2026-01-0${number}T03:00:00Z`;
 

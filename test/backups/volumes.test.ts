@@ -1,8 +1,8 @@
 /** Tests volume backups: each nightly backup stores only the changes, and every retained backup restores completely. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { createPrng } from '#src/lab/sim/random.ts';
-import { isLong } from '#test/lab/sim/seeds.ts';
+import { createPrng } from '#src/sim/random.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import type { BackupFileStore } from '#src/backups/places/target.ts';
 import {
   BACKUP_PAGE_BYTES,

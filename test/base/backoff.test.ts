@@ -1,6 +1,6 @@
 import test from 'ava';
 import { Backoff, backoffMs, nextBackoffMs } from '#src/base/backoff.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 
 const POLICY = { firstMs: 100, maxMs: 500 };
 

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { crc32c, locateCorruptByte } from '#src/base/crc32c.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 

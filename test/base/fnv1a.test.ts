@@ -4,7 +4,7 @@ import { templateHash } from '#actors/deployment/template-hash.ts';
 import { FNV_OFFSET_BASIS, fnvBytes, fnvBytes64, fnvStep, fnvText } from '#src/base/fnv1a.ts';
 import { FullStateHash, mixNumberIntoHash, mixStringIntoHash, STATE_HASH_SEED } from '#src/consensus/store/hash.ts';
 import { clusterTieBreaker } from '#src/federation/placement/division.ts';
-import { createEventTraceHash } from '#src/lab/sim/state-checks.ts';
+import { createEventTraceHash } from '#src/sim/state-checks.ts';
 import { chooseHostToAnnounceIp } from '#src/network/announcements.ts';
 import { hash32 } from '#src/server/apiserver/fairness/configuration.ts';
 import { documentHashOf } from '#src/server/apiserver/paths.ts';

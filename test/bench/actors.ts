@@ -6,8 +6,8 @@
 import { readActorStories, shippedStoriesPath } from '#src/cli/sim/actor-stories.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { usedCpuSeconds } from '#src/cli/sim/search.ts';
-import { StoryModel } from '#src/lab/sim/search/actors/model.ts';
-import { exploreStateGraph } from '#src/lab/sim/search/graph.ts';
+import { StoryModel } from '#src/search/actors/model.ts';
+import { exploreStateGraph } from '#src/search/graph.ts';
 import { row } from './load.ts';
 
 const GOAL = { statesPerSecond: 10_000, megabytes: 1000 };

@@ -18,8 +18,8 @@ import { createServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createOverviewSource } from '#src/dashboard/overview.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { type Survey, SURVEY_INTERVAL_MS } from '#src/node/health/notifications/notifications.ts';
-import { surveyForNotifications } from '#src/node/health/notifications/survey.ts';
+import { type Survey, SURVEY_INTERVAL_MS } from '#src/health/notifications/notifications.ts';
+import { surveyForNotifications } from '#src/health/notifications/survey.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
 import { realServer } from '#test/support/real-server.ts';
 

@@ -8,7 +8,7 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { createClock } from '#src/drivers/clock.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { createRangeQueryCache } from '#src/telemetry/api/query-cache.ts';
 import { evaluatePromql, PROMQL_QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
 import { parsePromql } from '#src/telemetry/promql/read.ts';

@@ -1,5 +1,5 @@
 /**
- * `node test/bench/work-costs.ts` fits the costs of `work: fitted` (src/lab/work-costs.ts) to real nodes on this machine.
+ * `node test/bench/work-costs.ts` fits the costs of `work: fitted` (src/sim/work-costs.ts) to real nodes on this machine.
  * It keeps a leader fully busy in three ways, and measures the processor time of its main thread for each write. That does
  * not count the time in which the thread waits for a core, so it needs no quiet machine, but it needs Linux.
  */
@@ -10,7 +10,7 @@ import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { runExperimentLocally } from '#src/cli/lab/local.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
-import { FITTED_WORK_COSTS, type WorkCosts } from '#src/lab/work-costs.ts';
+import { FITTED_WORK_COSTS, type WorkCosts } from '#src/sim/work-costs.ts';
 
 /** The first of the ports that the nodes take. */
 const PORT = 27_443;

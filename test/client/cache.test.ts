@@ -10,7 +10,7 @@ import { createServerCache } from '#src/client/cache.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { indexByNodeName } from '#src/client/indices.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
 

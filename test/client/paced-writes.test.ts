@@ -6,7 +6,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import { createWritePacer, IN_FLIGHT_WRITES_MAX, IN_FLIGHT_WRITES_MIN } from '#src/client/paced-writes.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { busyClock } from '#test/support/busy-clock.ts';
 import { runFor } from '#test/support/virtual.ts';

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isConditionTrue } from '#src/api/object.ts';
-import type { SimNodeProcess } from '#src/lab/sim/node.ts';
+import type { SimNodeProcess } from '#src/sim/node.ts';
 import { Stage } from './stage.ts';
 
 async function started(seed: number): Promise<{ stage: Stage; name: string; leader: SimNodeProcess; terms: number }> {

@@ -3,10 +3,10 @@
  * commands.
  */
 import test from 'ava';
-import { simApiPort } from '#src/lab/sim/node.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { simApiPort } from '#src/sim/node.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { settle } from '#test/support/virtual.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { Stage } from './stage.ts';
 
 test('growing from 1 to 3 to 5 voters: joined nodes are promoted when they make an odd number, each change with a reason', async (t) => {

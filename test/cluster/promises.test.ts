@@ -8,17 +8,17 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { describeFaultTolerance } from '#src/cluster/voters.ts';
-import type { RunningRaftGroupNode } from '#src/lab/sim/consensus/group-state.ts';
-import { diskFullAlarm } from '#src/node/health/disk-space.ts';
-import { type ClusterOverview, createClusterOverview } from '#src/node/health/overview.ts';
+import type { RunningRaftGroupNode } from '#src/sim/consensus/group-state.ts';
+import { diskFullAlarm } from '#src/health/disk-space.ts';
+import { type ClusterOverview, createClusterOverview } from '#src/health/overview.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
-import type { SimHost } from '#src/lab/sim/engine.ts';
-import { SimRaftGroup } from '#src/lab/sim/consensus/group.ts';
-import type { ConsensusSimParams } from '#src/lab/sim/consensus/knobs.ts';
-import { calmPeerNetworkQuality } from '#src/lab/sim/consensus/network.ts';
-import { createPrng, type Prng } from '#src/lab/sim/random.ts';
+import type { SimHost } from '#src/sim/engine.ts';
+import { SimRaftGroup } from '#src/sim/consensus/group.ts';
+import type { ConsensusSimParams } from '#src/sim/consensus/knobs.ts';
+import { calmPeerNetworkQuality } from '#src/sim/consensus/network.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
-import { isLong, seedsOf } from '../lab/sim/seeds.ts';
+import { isLong, seedsOf } from '#test/sim/seeds.ts';
 
 const STATES = isLong ? seedsOf(75) : 20;
 const FIRST_SEED = 1;
@@ -97,7 +97,7 @@ class State {
     return nodes.get(b)?.process?.replica !== undefined && !network.isCut(a, b) && !network.isCut(b, a);
   }
 
-  /** Builds the status that the node reports to the overview, as src/node/health/status.ts does. */
+  /** Builds the status that the node reports to the overview, as src/health/status.ts does. */
   #statusOf({ id, process }: RunningRaftGroupNode): KontikiNodeStatus {
     const { full, spaceBytes } = process.disk.faults;
     const isDiskFull = diskFullAlarm(full ? 0 : spaceBytes) !== undefined;

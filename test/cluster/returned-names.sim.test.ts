@@ -4,10 +4,10 @@
  */
 import test, { type ExecutionContext } from 'ava';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import type { SimDiskMedium } from '#src/lab/sim/disk.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
-import { createClusterWorkload } from '#src/lab/sim/workload.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import type { SimDiskMedium } from '#src/sim/disk.ts';
+import { createPrng } from '#src/sim/random.ts';
+import { createClusterWorkload } from '#src/sim/workload.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { Stage } from './stage.ts';
 
 const copyOf = (stage: Stage, name: string): SimDiskMedium | undefined =>

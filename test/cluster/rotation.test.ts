@@ -16,8 +16,8 @@ import { putClusterRecord, TRUST_RECORD_KEY } from '#src/cluster/record-data.ts'
 import { createClusterRecords } from '#src/cluster/records.ts';
 import { createTrustRotator, type TrustRootStatus } from '#src/cluster/rotator.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimCrypto } from '#src/sim/crypto.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';

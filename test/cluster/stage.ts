@@ -1,7 +1,7 @@
 /** A test harness with whole nodes in virtual time, and an operator who sends requests to them. */
-import type { SimAdminClient } from '#src/lab/sim/api-client.ts';
-import { describeSimNodes, simApiPort, type SimNode } from '#src/lab/sim/node.ts';
-import { createSimCluster, type SimCluster, type SimClusterOptions } from '#src/lab/sim/cluster.ts';
+import type { SimAdminClient } from '#src/sim/api-client.ts';
+import { describeSimNodes, simApiPort, type SimNode } from '#src/sim/node.ts';
+import { createSimCluster, type SimCluster, type SimClusterOptions } from '#src/sim/cluster.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';

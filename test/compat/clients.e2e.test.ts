@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { canMakeFullLab, canMakeNetns, createLab, FULL_LAB, isRoot, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { podCases } from './conformance/pods.ts';
 import { transcripts } from './kubectl.ts';
 

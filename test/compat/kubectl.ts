@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { kubectls } from '#test/support/kubectls.ts';
 import { pauseMs, type Lab } from '#test/support/lab.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { judge, parseTranscript, type Step } from './cli-transcript.ts';
 
 const DIRECTORY = fileURLToPath(new URL('transcripts/', import.meta.url));

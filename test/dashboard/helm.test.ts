@@ -21,7 +21,7 @@ import { renderChart, type HelmTargetCluster } from '#src/dashboard/helm/render.
 import { type RenderedHelmRelease } from '#src/dashboard/helm/manifest.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { archiveOf, filesOf, type ChartFiles } from '#test/support/charts.ts';
 
 const fixture = (name: string): string => readFileSync(new URL(`../fixtures/helm/${name}`, import.meta.url), 'utf8');

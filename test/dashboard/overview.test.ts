@@ -4,7 +4,7 @@ import { createServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createOverviewSource } from '#src/dashboard/overview.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
 

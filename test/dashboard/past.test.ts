@@ -12,7 +12,7 @@ import type { HistoryDiffResponse } from '#src/dashboard/answers.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { diffObjectFields, createObjectHistory } from '#src/dashboard/past/past.ts';
 import { createHistoryRecorder } from '#src/dashboard/past/recorder.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { createObjectHistorySubsystem, openObjectHistory } from '#src/telemetry/objects/objects.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import type { TelemetrySubsystem } from '#src/telemetry/telemetry.ts';

@@ -9,7 +9,7 @@ import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { listReadableNamespaces } from '#src/dashboard/find.ts';
 import { createDashboardSessions, DASHBOARD_SESSION_TTL_MS } from '#src/dashboard/sessions.ts';
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import type { FakeAnswer, FakeRequest } from '#test/support/fake-exchange.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import { tokenKeys } from '#test/support/token-keys.ts';

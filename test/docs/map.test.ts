@@ -13,7 +13,7 @@ const page = ['docs/ARCHITECTURE.md', 'docs/CONTRIBUTING.md', 'docs/developers/i
   .join('\n');
 
 const FOLDER_ROW = /^\| `([\w/-]+)` +\| [^|]+ \| (?:`([\w./-]+)`)?/gm;
-/** A path in a code span: `src/consensus/raft/rules.ts`, `src/node/health/why/`, `.build/package.mjs`. */
+/** A path in a code span: `src/consensus/raft/rules.ts`, `src/health/why/`, `.build/package.mjs`. */
 const PATH = /`((?:src|actors|test|cluster-config|\.build|\.ci|\.oxlint)\/[\w./-]*)`/g;
 /** Matches a file followed by a name in brackets that the file must contain. */
 const NAMED = /`([\w./-]+\.\w+)` \(`(\w+)`\)/g;

@@ -5,7 +5,7 @@ import { CLUSTER_CHECK_NODE_TESTS } from '#src/cli/check/node-tests.ts';
 import { SIM_SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
-import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
+import { FAULT_DESCRIPTIONS } from '#src/sim/fault-kinds.ts';
 import { BUILTIN_METRIC_RULES } from '#src/telemetry/rules/built-in.ts';
 import { renderAnnotationDocs } from '#test/support/annotations-page.ts';
 import { partOf } from '#test/support/page-part.ts';
@@ -35,12 +35,7 @@ test('node-settings.md shows the table of settings; test/scripts/node-settings.t
 
 test('checks.md lists every check of kontiki doctor, every test of kontiki check and every file of kontiki report', (t) => {
   const examinations = readdirSync(new URL('src/host/examination/', root)).map((name) => `host/examination/${name}`);
-  const others = [
-    'node/health/examination.ts',
-    'cluster/findings.ts',
-    'cli/commands/doctor.ts',
-    'cli/machine/preflight.ts',
-  ];
+  const others = ['health/examination.ts', 'cluster/findings.ts', 'cli/commands/doctor.ts', 'cli/machine/preflight.ts'];
   const code = [...examinations, ...others].map((path) => read(`src/${path}`)).join('\n');
   const checks = all(code, /\b(?:check: |check = |part\()['`]([^'`]+)/g).map((name) =>
     name.replace(/\$\{.*/, name.startsWith('port ') ? 'NUMBER' : 'NAME'),

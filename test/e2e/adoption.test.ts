@@ -7,7 +7,7 @@ import type { ExecutionContext } from 'ava';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, PROJECT, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { endsWithoutItsNode, keep, killNode, podOf } from './keeper.ts';
 
 const canRun = canMakeFullLab();

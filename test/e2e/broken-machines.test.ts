@@ -1,6 +1,6 @@
 /**
  * Tests a node on a machine that is broken in one way. Either the feature still works, or every diagnostic command
- * names the cause and the problem clears after the repair. test/node/health/health.test.ts shows in virtual time that
+ * names the cause and the problem clears after the repair. test/health/health.test.ts shows in virtual time that
  * this takes less than a minute.
  */
 import { spawn } from 'node:child_process';

@@ -7,7 +7,7 @@ import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, type LabOptions } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { canRunUnprivileged, READABLE_CHECKOUT } from '#test/support/privileges.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const canRun = canMakeFullLab() && canRunUnprivileged();
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { canMakeFullLab, createLab, FULL_LAB, PROJECT, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { linesOf, type Place, type } from './typed-commands.ts';
 import { Manual } from './manual-lines.ts';
 
@@ -37,7 +37,7 @@ needs(`${FULL_LAB} and git`, canRun, { serial: true })(
       mkdirSync(lab.data, { recursive: true });
       await cloneInto(lab, clone);
       await severalMachines(t, place);
-      // In a normal run, test/lab/sim/command.integration.test.ts checks the simulator's flags, and test/docs/pages.test.ts checks
+      // In a normal run, test/sim/command.integration.test.ts checks the simulator's flags, and test/docs/pages.test.ts checks
       // the flags on all pages.
       const simulated = ['docs/simulator.md', 'docs/developers/simulator.md']
         .flatMap(linesOf)

@@ -13,7 +13,7 @@ import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, type Output 
 import { needs } from '#test/support/needs.ts';
 import { canRunUnprivileged, READABLE_CHECKOUT } from '#test/support/privileges.ts';
 import { canStartEngine, type EngineKind, startUserEngine } from '#test/support/user-engine.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const canRun = canMakeFullLab() && canRunUnprivileged();
 const USER = { runtime: 'docker', nodesIn: 'auto', user: 'nobody' } as const;

@@ -10,12 +10,12 @@ import { installPackage, npmPath } from '#test/support/installed-package.ts';
 import { createLab, PROJECT, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isPrivilegedRoot } from '#test/support/privileges.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { MODULES_MOVED_TO_TESTS, RENAMED_MODULES } from '../../.build/former-modules.ts';
 
 const LIBRARY = '/lib/x86_64-linux-gnu/libatomic.so.1';
 /** Most of these modules load the table of kinds, which needs the Node.js that the package brings. */
-const NEEDS_OWN_NODE = /^src\/(backups|lab\/sim)\//;
+const NEEDS_OWN_NODE = /^src\/(backups|lab|cli\/(lab|local)|node\/health)\//;
 
 const toImport = (path: string): string => `import('kontiki/dist/${path.replace(/ts$/, 'js')}')`;
 

@@ -21,7 +21,7 @@ import type { ExecutionContext } from 'ava';
 import { background, eventually, kubectlPath, MAIN, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { loseAllMachines, loseQuorum, type Server } from './bad-days/procedures.ts';
 import { endsWithoutItsNode, keep } from './keeper.ts';
 

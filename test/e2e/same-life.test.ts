@@ -11,7 +11,7 @@ import type { ExecutionContext } from 'ava';
 import { clusterFileLayoutOf, readLocalTopology } from '#src/cli/local/layout.ts';
 import { HTTP_IDLE_TIMEOUTS } from '#src/drivers/http/idle-connections.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
-import { isLong } from '#test/lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { hasEngine } from '#test/support/engine.ts';
 import { background, canMakeFullLab, createLab, eventually, FULL_LAB, MAIN, type Lab } from '#test/support/lab.ts';
 import type { ClusterUse, LifeOptions } from '#test/support/life/play.ts';

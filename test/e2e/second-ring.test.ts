@@ -3,7 +3,7 @@
  * corrupt traffic, processes get kill -9 and SIGSTOP, and disks fill up. See test/ring/ring.ts.
  */
 import test from 'ava';
-import { isLong, suiteSeed } from '#test/lab/sim/seeds.ts';
+import { isLong, suiteSeed } from '#test/sim/seeds.ts';
 import { type Limits, SILENT_CLIENTS_MB_MAX } from '#test/ring/limits.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';

@@ -14,7 +14,7 @@ import { createLabProxyCertificate } from '#src/cli/lab/real-controller/instance
 import { connect } from '#test/kubernetes/connection.ts';
 import { ingressAt } from '#test/support/ingress-objects.ts';
 import { background, createLab, createLabWithoutTurn, eventually, type Lab, MAIN, PROJECT } from '#test/support/lab.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const APPS = '/apis/apps/v1/namespaces';
 const labels = { app: 'web' };

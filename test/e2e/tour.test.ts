@@ -10,7 +10,7 @@ import type { Deployment } from '#src/api/objects/workloads.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, type Output } from '#test/support/lab.ts';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { needs } from '#test/support/needs.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { podsOf, readObject } from './reads.ts';
 import { visitShop } from './shop.ts';
 

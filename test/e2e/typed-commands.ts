@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { eventually, type Lab, PROJECT } from '#test/support/lab.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 export const WITHOUT_DOCKER = 'DOCKER_HOST=unix:///dev/null';
 
@@ -12,7 +12,7 @@ const NOT_RUN: [RegExp, string][] = [
   [/^npm (start|test|run test:all)$/, 'the tour starts it; the suite itself'],
   [/^export KUBECONFIG=/, 'set for all lines'],
   [/--minutes/, 'takes minutes by its very words'],
-  [/--mutants/, 'run by test/lab/sim/search/worlds.sim.test.ts'],
+  [/--mutants/, 'run by test/search/worlds.sim.test.ts'],
   [/--older/, 'needs a second checkout'],
   [/--coverage/, 'rare situations need all its seeds'],
   [/^kontiki sim --seed 17 --profile hostile$/, 'docs/tour.md has the same with another seed'],
@@ -20,10 +20,10 @@ const NOT_RUN: [RegExp, string][] = [
     ? []
     : ([
         [/^kontiki check\b/, 'run by check.test.ts'],
-        [/^kontiki sim /, 'test/lab/sim/command.integration.test.ts has its flags'],
+        [/^kontiki sim /, 'test/sim/command.integration.test.ts has its flags'],
         [/^kontiki lab init$/, 'test/lab/answers.integration.test.ts has the file that it writes'],
       ] satisfies [RegExp, string][])),
-  [/^kontiki sim --tier federation/, 'run by test/lab/sim/sites.sim.test.ts, with another seed'],
+  [/^kontiki sim --tier federation/, 'run by test/sim/sites.sim.test.ts, with another seed'],
   [/^npx node test\/ring/, 'run by second-ring.test.ts'],
   [/soak\.ts|^npm run test:long/, 'take hours'],
 ];

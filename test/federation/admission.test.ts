@@ -22,7 +22,7 @@ import {
   readFederationMembers,
 } from '#src/federation/shared-records.ts';
 import { toleratedClusterFailures } from '#src/federation/status.ts';
-import { createSimWorld, type SimNodeClock } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type SimNodeClock } from '#src/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { found } from './founded.ts';
 

@@ -5,7 +5,7 @@
 import { isFault } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { ProtobufReader, ProtobufWriter } from '#src/base/protobuf.ts';
-import type { Prng } from '#src/lab/sim/random.ts';
+import type { Prng } from '#src/sim/random.ts';
 
 /** Returns a changed copy. A repeated part adds at most `room` bytes. */
 export type Mutation = (input: Buffer, prng: Prng, room: number) => Buffer;

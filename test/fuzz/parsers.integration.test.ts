@@ -1,6 +1,6 @@
 /** Fuzzes each parser of ours that a stranger's bytes reach. `npm run test:long` goes on, with new seeds. */
 import test from 'ava';
-import { isLong, suiteSeed } from '#test/lab/sim/seeds.ts';
+import { isLong, suiteSeed } from '#test/sim/seeds.ts';
 import { fuzz, type FuzzTarget } from './fuzzer.ts';
 import { INGRESS_TARGETS } from './ingress-targets.ts';
 import { NODE_TARGETS } from './node-targets.ts';

@@ -23,7 +23,7 @@ import { createClusterImageDistributor, isRegistryUnavailable } from '#src/kubel
 import { type LoadedImage, withLoadedImages } from '#src/client/loaded-images.ts';
 import type { KubeletDependencies } from '#src/kubelet/parts.ts';
 import { ensurePodImage, type PodImageRequest } from '#src/kubelet/pull.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { chunked, fileEntry, tinyImage, type TinyImage } from '#test/support/image-archives.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 

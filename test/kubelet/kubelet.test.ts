@@ -13,8 +13,8 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
-import type { SimNodeClock } from '#src/lab/sim/clock.ts';
-import { exitSimContainer, loseSimSandbox } from '#src/lab/sim/runtime-host.ts';
+import type { SimNodeClock } from '#src/sim/clock.ts';
+import { exitSimContainer, loseSimSandbox } from '#src/sim/runtime-host.ts';
 import { app, bench, condition, first, PODS } from './bench.ts';
 
 test('the kubelet registers its Node with labels, capacity and Ready, and renews its Lease', async (t) => {

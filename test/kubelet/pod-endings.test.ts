@@ -1,7 +1,7 @@
 /** Tests of how and in which order containers start and stop, and that every Pod deletion completes. */
 import test from 'ava';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
-import type { SimNodeClock } from '#src/lab/sim/clock.ts';
+import type { SimNodeClock } from '#src/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import { app, bench, condition, first, PODS } from './bench.ts';
 

@@ -1,8 +1,8 @@
 /** Tests of the self-test container, which runs alongside a kubelet's Pods, on the simulated engine. */
 import test, { type ExecutionContext } from 'ava';
 import type { SelfTestContainerOutcome } from '#src/kubelet/test-container.ts';
-import { createSimDataplane } from '#src/lab/sim/dataplane.ts';
-import type { SimContainerProgram } from '#src/lab/sim/runtime-host.ts';
+import { createSimDataplane } from '#src/sim/dataplane.ts';
+import type { SimContainerProgram } from '#src/sim/runtime-host.ts';
 import { app, bench, type Bench } from './bench.ts';
 
 const benchWith = (t: ExecutionContext, program: SimContainerProgram): Promise<Bench> =>

@@ -42,7 +42,7 @@ import {
 import { renderTracePage } from '#src/lab/trace-page.ts';
 import { TraceViewer } from '#src/lab/trace-walk.ts';
 import { formatRunTrace, type RunTrace } from '#src/lab/trace.ts';
-import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
+import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
 
 const subject = { settings: LAB_SETTINGS, mutations: [], nodeFaults: [], locate: (path: string) => path };
 const experimentOf = (text: string): Experiment => readExperiment('test.yaml', text, subject);

@@ -11,7 +11,7 @@ import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
 import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
-import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
+import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
 import { describeTargetLimits } from '#src/lab/target-limits.ts';
 import { type ExperimentResults, summarizeMeasure } from '#src/lab/results.ts';
 import { fitWorkCosts, realWorkPerWriteMs, simulatedWorkPerWriteMs } from '#test/bench/work-costs.ts';

@@ -17,7 +17,7 @@ import {
 } from '#src/cli/lab/programs.ts';
 import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
-import { isLong } from './sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 function folder(t: { teardown: (act: () => void) => void }): string {
   const path = mkdtempSync(join(tmpdir(), 'kt-course-'));

@@ -30,7 +30,7 @@ for (const file of files)
     const whole = await loadExperimentFile(`${folder}${file}`);
     const { world, safety, seeds } = whole;
     // Clusters take several CPU seconds to form a federation, so only `npm run test:long` runs them
-    // (test/lab/sim/sites.sim.test.ts).
+    // (test/sim/sites.sim.test.ts).
     if (world.tier === 'federation') {
       t.true(whole.variants.length > 1);
       return;

@@ -6,9 +6,9 @@ import type { Experiment, ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import { buildReportFigures } from '#src/lab/report.ts';
 import { type ExperimentResults, summarizeMeasure } from '#src/lab/results.ts';
-import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
-import { FULL_NODE_SIM_FAULTS } from '#src/lab/sim/lab/nodes/faults.ts';
-import { consensusCoreTimingOf } from '#src/lab/sim/lab/run.ts';
+import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
+import { FULL_NODE_SIM_FAULTS } from '#src/lab/simulated/nodes/faults.ts';
+import { consensusCoreTimingOf } from '#src/lab/simulated/run.ts';
 import { describeTargetLimits } from '#src/lab/target-limits.ts';
 import { KUBERNETES_DEFAULT_TIMINGS } from '#src/node/settings/times.ts';
 

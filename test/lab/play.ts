@@ -4,7 +4,7 @@ import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
 import type { Experiment, ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import type { RunObserver } from '#src/lab/sim/lab/observed-group.ts';
+import type { RunObserver } from '#src/lab/simulated/observed-group.ts';
 
 const PATH = fileURLToPath(new URL('../../cluster-config/experiments/trial.yaml', import.meta.url));
 

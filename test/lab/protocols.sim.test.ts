@@ -2,7 +2,7 @@
 import test from 'ava';
 import { runConsensusCase } from '#src/cli/sim/consensus.ts';
 import { summarizeMeasure } from '#src/lab/results.ts';
-import { randomConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
+import { randomConsensusSimCase } from '#src/sim/consensus/run.ts';
 import { playTrial, readTrial } from './play.ts';
 
 const PROBES = '../../test/lab/instruments/probes.ts';

@@ -8,7 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { ControllerVerdict } from '#src/lab/controllers/controllers.ts';
 import { background, createLab, eventually, type Lab, MAIN, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
-import { isLong } from './sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const EXAMPLES = join(PROJECT, 'cluster-config/experiments/operators');
 const PYTHON = join(PROJECT, '.cache/clients/python');

@@ -16,9 +16,9 @@ import { readExperiment } from '#src/lab/read.ts';
 import { experimentVerdictLines } from '#src/lab/text.ts';
 import type { RunTrace } from '#src/lab/trace.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
-import type { TimedPeerMessage } from '#src/lab/sim/consensus/network.ts';
-import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
-import { isLong } from './sim/seeds.ts';
+import type { TimedPeerMessage } from '#src/sim/consensus/network.ts';
+import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const rules = (name: string): string => fileURLToPath(new URL(`./rules/${name}.ts`, import.meta.url));
 const subject = {

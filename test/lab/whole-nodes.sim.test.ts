@@ -1,6 +1,6 @@
 /** Tests of experiments that vary consensus and orchestration together. */
 import test from 'ava';
-import { RunTraceRecorder } from '#src/lab/sim/lab/recorder.ts';
+import { RunTraceRecorder } from '#src/lab/simulated/recorder.ts';
 import { playTrial } from './play.ts';
 
 test.serial('Multi-Paxos carries a Deployment through a rollout and the loss of its leader', async (t) => {

@@ -4,7 +4,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import { pause } from '#src/base/loop.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { createDebouncedApplier } from '#src/network/applier.ts';
 import { busyClock } from '#test/support/busy-clock.ts';
 import { byHand } from '#test/support/hand-clock.ts';

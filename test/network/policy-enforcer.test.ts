@@ -3,11 +3,11 @@
  */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
+import { createSimDataplane, createSimDataplaneHost } from '#src/sim/dataplane.ts';
 import { createNetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
 import type { Dataplane, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import { createServerCache } from '#src/client/cache.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { objectsFixture } from '#test/support/objects-fixture.ts';
 
 const PODS = { group: '', version: 'v1', resource: 'pods' };

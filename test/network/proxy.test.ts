@@ -4,11 +4,11 @@ import type { KubeObject } from '#src/api/object.ts';
 import { NODES } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Dataplane, LoadBalancerHealthCheck } from '#src/base/ports/dataplane.ts';
-import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
+import { createSimDataplane, createSimDataplaneHost } from '#src/sim/dataplane.ts';
 import { createServiceProxy } from '#src/network/proxy.ts';
 import { createServerCache } from '#src/client/cache.ts';
 import type { Write } from '#src/client/client.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
 

@@ -5,7 +5,7 @@ import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import { createRemotePodServicePortsBuilder, createServiceRulesBuilder } from '#src/network/service-rules.ts';
 import { computeServiceRules, remotePodsAsServicePorts } from '#test/support/service-rules.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { runToCompletion } from '#src/base/slices.ts';
 
 const HOST = [

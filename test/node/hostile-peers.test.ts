@@ -5,9 +5,9 @@
  */
 import test from 'ava';
 import { readNodeIdentity } from '#src/cluster/identity.ts';
-import { createSimDisk } from '#src/lab/sim/disk.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimDisk } from '#src/sim/disk.ts';
+import { createSimLog } from '#src/sim/log.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { isFault } from '#src/base/fault.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { Stage } from '#test/cluster/stage.ts';

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { TERMINATE_PODS_TIMEOUT_MS } from '#src/node/shutdown-steps.ts';
-import type { SimNode } from '#src/lab/sim/node.ts';
+import type { SimNode } from '#src/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 
 const REPLICAS = 4;

@@ -3,9 +3,9 @@ import test from 'ava';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { readNodeIdentity } from '#src/cluster/identity.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
-import { createSimDisk } from '#src/lab/sim/disk.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimDisk } from '#src/sim/disk.ts';
+import { createSimLog } from '#src/sim/log.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 

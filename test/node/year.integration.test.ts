@@ -9,10 +9,10 @@ import test from 'ava';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { CertificatesView } from '#src/cluster/rotator.ts';
-import { SimApiClient } from '#src/lab/sim/api-client.ts';
-import { newestStoreView } from '#src/lab/sim/node.ts';
+import { SimApiClient } from '#src/sim/api-client.ts';
+import { newestStoreView } from '#src/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
-import { isLong } from '#test/lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import {
   Act,
   breakPod,

@@ -1,7 +1,7 @@
 /** Clients of a real cluster. Their history is checked by the simulator's checkers. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClientHistory, FinalNodeState, WatchHistory, WriteOperation } from '#src/lab/sim/history.ts';
-import type { Prng } from '#src/lab/sim/random.ts';
+import type { ClientHistory, FinalNodeState, WatchHistory, WriteOperation } from '#src/sim/history.ts';
+import type { Prng } from '#src/sim/random.ts';
 import type { Ring, RingNode } from './nodes.ts';
 
 const PATH = '/api/v1/namespaces/default/configmaps';

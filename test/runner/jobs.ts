@@ -17,7 +17,7 @@ const SLOWEST = [
   'test/volumes/process.e2e.test.ts',
   'test/compat/clients.e2e.test.ts',
   'test/e2e/package.test.ts',
-  'test/lab/sim/search/worlds.sim.test.ts',
+  'test/search/worlds.sim.test.ts',
 ];
 
 export function planJobs(tier: Tier, files: readonly string[]): TestJob[] {

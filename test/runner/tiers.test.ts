@@ -5,7 +5,7 @@ import { listTestFiles, tierOf } from './tiers.ts';
 
 for (const [file, tier] of [
   ['test/api/patch.test.ts', 'quick'],
-  ['test/lab/sim/nodes.test.ts', 'quick'],
+  ['test/sim/nodes.test.ts', 'quick'],
   ['test/api/patch.sim.test.ts', 'sim'],
   ['test/api/patch.integration.test.ts', 'integration'],
   ['test/api/patch.e2e.test.ts', 'e2e'],

@@ -1,6 +1,6 @@
 /**
  * `npm run test:long`: each `*.long.test.ts` is a part, and so is each test file that does more in a long run, which it
- * learns from test/lab/sim/seeds.ts. The other files would only repeat `npm run test:all`.
+ * learns from test/sim/seeds.ts. The other files would only repeat `npm run test:all`.
  */
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
@@ -16,8 +16,8 @@ const SPLIT: Record<string, Record<string, string>> = {
   'e2e/same-life': { docker: 'with the docker runtime*' },
   'e2e/volume-upgrade.long': { '0.3.0': 'from 0.3.0*', '0.4.0': 'from 0.4.0*' },
   'lab/real-controller': { typescript: '*of the TypeScript operator*', kopf: 'the kopf operator*' },
-  'lab/sim/node-faults': { hostile: '*hostile seeds*' },
-  'lab/sim/search/worlds': {
+  'sim/node-faults': { hostile: '*hostile seeds*' },
+  'search/worlds': {
     seed: '*--search --seed*',
     exhaustive: '*--search --exhaustive*',
     mutants: '*--search --mutants*',
@@ -47,7 +47,7 @@ const environment = (seed: number): Record<string, string> => ({
 
 const { values, positionals: names } = parseArgs({ allowPositionals: true, options: PART_OPTIONS });
 const imports = readImports(ROOT, ['test']);
-const doingMore = imports.noticing(['test/lab/sim/seeds.ts']);
+const doingMore = imports.noticing(['test/sim/seeds.ts']);
 const parts = imports.tests
   .filter((file) => tierOf(file) === 'long' || doingMore.has(file))
   .toSorted()

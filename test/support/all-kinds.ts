@@ -8,7 +8,7 @@ import { createControllers } from '#actors/controllers/controllers.ts';
 import { LEASES, NODES, PODS, type ResourceRef } from '#src/api/resources.ts';
 import { createInformer } from '#src/client/informer.ts';
 import type { Client } from '#src/client/client.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { controlPlane, holding, type ControlPlane } from './control-plane.ts';
 
 const CONFIG = { nodeMonitorGraceMs: 5_000, podEvictionMs: 5_000, sweepMs: 5_000 };

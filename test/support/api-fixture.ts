@@ -2,9 +2,9 @@
  * Test fixture: a registry and its server over an in-memory replica, in virtual time, with the default namespaces
  * created.
  */
-import { createSimLog } from '#src/lab/sim/log.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
+import { createSimLog } from '#src/sim/log.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/sim/clock.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import type { Client, Identity } from '#src/client/client.ts';
 import { IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';

@@ -14,7 +14,7 @@ import { PODS, type ResourceRef } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client, WatchOptions } from '#src/client/client.ts';
 import { createInformer } from '#src/client/informer.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { apiFixture, type ApiFixture } from './api-fixture.ts';
 import { runFor } from './virtual.ts';
 

@@ -15,7 +15,7 @@ import { cpSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { PLUGIN_SERVICES } from '#src/drivers/plugins/schema.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
-import type { SimNodeClock } from '#src/lab/sim/clock.ts';
+import type { SimNodeClock } from '#src/sim/clock.ts';
 
 type Request = Record<string, unknown> & {
   name: string;

@@ -5,7 +5,7 @@ import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import type { ControllerRevision, DaemonSet, DaemonSetSpec } from '#src/api/objects/workloads.ts';
 import { CONTROLLER_REVISIONS, DAEMON_SETS, EVENTS, NODES, PODS } from '#src/api/resources.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { controlPlane, type ControlPlane } from './control-plane.ts';
 
 const place = { namespace: 'default' };

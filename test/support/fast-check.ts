@@ -1,7 +1,7 @@
 /** Configures fast-check with a fixed seed, so that runs are repeatable. KONTIKI_PROPERTY_SEED selects another seed. */
 import { inspect } from 'node:util';
 import fc from 'fast-check';
-import { isLong, suiteSeed } from '../lab/sim/seeds.ts';
+import { isLong, suiteSeed } from '#test/sim/seeds.ts';
 
 fc.configureGlobal({ seed: suiteSeed });
 

@@ -9,8 +9,8 @@ import type { ActorIntent } from '#actors/plan.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { createActorHost, type ActorHost } from '#actors/controllers/actor-host.ts';
 import { PODS } from '#src/api/resources.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createSimLog } from '#src/sim/log.ts';
 import { drained } from './virtual.ts';
 
 const EVENTS = 3;

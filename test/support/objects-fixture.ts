@@ -9,7 +9,7 @@ import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { assert } from '#src/base/fault.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Client, Write } from '#src/client/client.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimLog } from '#src/sim/log.ts';
 import { decodeStoredObject, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { StoreQuota } from '#src/server/registry/store-quota.ts';
 import { commitWrite, commitWrites } from '#src/server/registry/commit.ts';
@@ -24,8 +24,8 @@ import type { ApiWritePlan, ApiWritePlanner } from '#src/server/registry/plan.ts
 import { DecodedObjectCache, type NamedObject } from '#src/server/registry/raw.ts';
 import { alreadyExistsError, notFoundError } from '#src/server/registry/refusals.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
-import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/sim/clock.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { memoryReplica, type MemoryReplica } from './memory-replica.ts';
 import { settle } from './virtual.ts';
 

@@ -12,7 +12,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createJwtSignatureVerifier } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createDashboardAssets } from '#src/host/dashboard-files.ts';
-import { createClusterDiagnoser } from '#src/node/health/diagnoses.ts';
+import { createClusterDiagnoser } from '#src/health/diagnoses.ts';
 import { realServer, type RealServer } from './real-server.ts';
 import { tokenKeys } from './token-keys.ts';
 import type { OidcSettings } from '#src/server/registry/config.ts';

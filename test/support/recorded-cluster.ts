@@ -1,8 +1,8 @@
 /** A cluster's state as data, and the sources with which the judge of health reads it. */
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { privilegedSourcesOf } from '#src/node/health/diagnoses.ts';
-import { createClientOfRecordedObjects, logKeyOf, type RecordedObservations } from '#src/node/health/why/recording.ts';
-import type { ExplanationSources } from '#src/node/health/why/why.ts';
+import { privilegedSourcesOf } from '#src/health/diagnoses.ts';
+import { createClientOfRecordedObjects, logKeyOf, type RecordedObservations } from '#src/health/why/recording.ts';
+import type { ExplanationSources } from '#src/health/why/why.ts';
 
 export interface RecordedCluster extends Partial<RecordedObservations> {
   nowMs: number;

@@ -1,6 +1,6 @@
 /** Random histories of a register, of which about half have one read that is changed. */
 import type { ClientAttempt, ClientHistory, ClientRead } from '#src/lab/application/history.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 
 export function randomRegisterHistory(
   seed: number,

@@ -10,7 +10,7 @@ import { EVENTS, NODES, PODS } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import { createScheduler, type SchedulerSetup } from '#actors/scheduler/scheduler.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { apiFixture } from './api-fixture.ts';
 import { runFor } from './virtual.ts';
 

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { RunningHash } from '#src/base/ports/disk.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
-import type { SimWorld } from '#src/lab/sim/clock.ts';
+import type { SimWorld } from '#src/sim/clock.ts';
 
 /** A native SHA-256 for simulated disks. It gives the same digests as base/sha256.ts in a tenth of the time. */
 export function nativeSha256(): RunningHash {

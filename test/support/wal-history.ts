@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import type { Prng } from '#src/lab/sim/random.ts';
+import type { Prng } from '#src/sim/random.ts';
 import type { RecoveredRaftState, Wal } from '#src/consensus/wal/wal.ts';
 import { entries, metaAt } from './wal-lab.ts';
 

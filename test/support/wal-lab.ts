@@ -1,9 +1,9 @@
 /** Test fixture: a write-ahead log on a simulated disk, across crashes. Each `start` is the node's next incarnation. */
 import type { RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
-import { createSimDisk, type SimDisk, type SimDiskMedium, type SimDiskOptions } from '#src/lab/sim/disk.ts';
-import { createSimLog, type SimLog } from '#src/lab/sim/log.ts';
-import { createPrng, type Prng } from '#src/lab/sim/random.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/sim/clock.ts';
+import { createSimDisk, type SimDisk, type SimDiskMedium, type SimDiskOptions } from '#src/sim/disk.ts';
+import { createSimLog, type SimLog } from '#src/sim/log.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
 import { openWal, type RecoveredRaftState, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
 import { nativeSha256, runFor, settle } from './virtual.ts';
 

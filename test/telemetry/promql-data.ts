@@ -1,5 +1,5 @@
 /** Generates seeded series like those of a real cluster, for the store and as OpenMetrics text for Prometheus. */
-import { createPrng, type Prng } from '#src/lab/sim/random.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
 import { compileSeriesLabelMatchers } from '#src/telemetry/series/matchers.ts';
 import {
   type MetricSample,

@@ -1,5 +1,5 @@
 /** Generates well-typed PromQL expressions from a seed, over the series of promql-data.ts. */
-import { createPrng, type Prng } from '#src/lab/sim/random.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
 
 const COUNTERS = [
   'apiserver_request_total{job="apiserver"}',

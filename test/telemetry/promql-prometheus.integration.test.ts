@@ -17,7 +17,7 @@ import { needs } from '#test/support/needs.ts';
 import { END_MS, fillStore, makeSeries, openMetrics, START_MS } from './promql-data.ts';
 import { EXPRESSIONS, WRONG_EXPRESSIONS } from './promql-expressions.ts';
 import { generateExpressions } from './promql-generated.ts';
-import { isLong, suiteSeed } from '../lab/sim/seeds.ts';
+import { isLong, suiteSeed } from '#test/sim/seeds.ts';
 import { hasPrometheus, startPrometheus, type Prometheus } from './promql-server.ts';
 
 const GENERATED = isLong ? 300 : 25;

@@ -4,10 +4,10 @@
  */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
-import { EMPTY_EXT4_INODE, Ext4Volume } from '#src/lab/sim/volumes/shared/ext4.ts';
-import { SimSystemCalls } from '#src/lab/sim/volumes/shared/system-calls.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createPrng } from '#src/sim/random.ts';
+import { EMPTY_EXT4_INODE, Ext4Volume } from '#src/search/volumes/shared/ext4.ts';
+import { SimSystemCalls } from '#src/search/volumes/shared/system-calls.ts';
 import { FileServerOperations } from '#src/volumes/shared/files.ts';
 import { FUSE_ROOT_ID, type FuseRequest } from '#src/volumes/shared/protocol.ts';
 import type { RequestSender } from '#src/volumes/shared/request-log.ts';

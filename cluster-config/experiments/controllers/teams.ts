@@ -3,7 +3,7 @@
  * MISTAKE it makes one of the mistakes that teams.yaml looks for.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import type { ControllerContext } from '#src/lab/sim/controllers/programs.ts';
+import type { ControllerContext } from '#src/lab/controllers/simulated/programs.ts';
 
 interface Team extends KubeObject {
   metadata: { name: string; namespace: string; uid: string; resourceVersion: string };

@@ -3,7 +3,7 @@
  * whoever has committed a young entry may answer reads alone. That is safe because a new leader commits nothing until all entries
  * of earlier leaders are old. It needs wall clocks that differ by less than CLOCK_ERROR_MS, so the fault `clock-jump` breaks it.
  */
-import type { Core, Letter, Start } from '#src/lab/sim/cores/core.ts';
+import type { Core, Letter, Start } from '#src/sim/cores/core.ts';
 import { type Entry, Raft } from './raft.ts';
 
 type LeaseEntry = Entry & { atMs?: number; keys?: readonly string[] | undefined };

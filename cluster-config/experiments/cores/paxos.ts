@@ -3,7 +3,7 @@
  * has accepted, and goes on with that. So any member can lead that reaches a majority, however short its own log is.
  *   kontiki sim --tier consensus --core cluster-config/experiments/cores/paxos.ts --profile hostile --seeds 50
  */
-import type { Core, Letter, Start, Work } from '#src/lab/sim/cores/core.ts';
+import type { Core, Letter, Start, Work } from '#src/sim/cores/core.ts';
 
 /** What a member has accepted in a place, and under which ballot. Without a command the place stays empty. */
 type Accepted = { ballot: number; command?: Uint8Array };

@@ -3,7 +3,7 @@
  *   kontiki sim --tier consensus --core cluster-config/experiments/cores/raft.ts --profile hostile --seeds 50
  * The interface is described in docs/laboratory.md. Left out are pre-vote, snapshots and changes of members.
  */
-import type { Core, Letter, Start, Work } from '#src/lab/sim/cores/core.ts';
+import type { Core, Letter, Start, Work } from '#src/sim/cores/core.ts';
 
 export type Entry = { term: number; command?: Uint8Array };
 type Written = { term: number; votedFor?: string | undefined; from: number; entries: Entry[] };

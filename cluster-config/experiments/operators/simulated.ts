@@ -2,7 +2,7 @@
 import type { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Client } from '#src/client/client.ts';
-import type { ControllerContext } from '#src/lab/sim/controllers/programs.ts';
+import type { ControllerContext } from '#src/lab/controllers/simulated/programs.ts';
 import type { Resource } from './client.ts';
 import { operate } from './operator.ts';
 

@@ -8,7 +8,7 @@ import { isPodTerminal } from '#src/api/pod-state.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { requestFailureReason } from '#src/base/http-faults.ts';
 import { DEMO_IMAGE } from '#src/drivers/engines/demo-name.ts';
-import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
+import type { CauseChainExplanation } from '#src/health/why/read-objects.ts';
 import {
   createClusterCheckObject,
   NonRetryableError,

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
-import type { DoctorReport } from '#src/node/health/examination.ts';
+import type { DoctorReport } from '#src/health/examination.ts';
 import { isFault, type Fault, errorMessageOf } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
@@ -20,7 +20,7 @@ import { findSupervisor } from '../machine/supervisor.ts';
 import { DATA_FLAG, dataFlagSuffix, JSON_FLAG, readFlags, readTextFlag } from '../usage.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import { readSystemdUnitState } from '#src/host/supervisor.ts';
-import { diagnoseHealthReport } from '#src/node/health/findings.ts';
+import { diagnoseHealthReport } from '#src/health/findings.ts';
 import { fetchClusterStatus, type ClusterStatus } from './status.ts';
 
 /** The timeout for examining all members. Several are examined in parallel, and each may take a few seconds. */

@@ -2,8 +2,8 @@
 import { formatTime } from '#src/api/object.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { ObjectIssue } from '#src/dashboard/answers.ts';
-import { formatDiagnosisHeadline, formatUnobserved } from '#src/node/health/why/print.ts';
-import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
+import { formatDiagnosisHeadline, formatUnobserved } from '#src/health/why/print.ts';
+import type { CauseChainExplanation } from '#src/health/why/read-objects.ts';
 import type { ApiGetter } from './net-clusterset.ts';
 
 export interface DiagnosedVerdict {

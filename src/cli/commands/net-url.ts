@@ -29,9 +29,9 @@ import {
   listIngressEntryPoints,
   servedGateways,
 } from '#src/network/ingress/entry-points.ts';
-import type { CertificateSummary } from '#src/node/health/why/certificates.ts';
-import { formatNodeProblems, nodeProblemsAffecting } from '#src/node/health/why/node-problems.ts';
-import { explainUrlRouting } from '#src/node/health/why/urls.ts';
+import type { CertificateSummary } from '#src/health/why/certificates.ts';
+import { formatNodeProblems, nodeProblemsAffecting } from '#src/health/why/node-problems.ts';
+import { explainUrlRouting } from '#src/health/why/urls.ts';
 import { UsageError } from '../usage.ts';
 import type { ApiGetter } from './net-clusterset.ts';
 import { type DiagnosedVerdict, narrowingGetter, withDiagnosis } from './net-diagnosis.ts';

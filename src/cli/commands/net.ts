@@ -9,7 +9,7 @@ import {
   type NetworkFlowInputs,
   type NetworkFlowObjectRef,
 } from '#src/network/explain-flow.ts';
-import { nodeProblemsAffecting, verdictWithNodeProblems } from '#src/node/health/why/node-problems.ts';
+import { nodeProblemsAffecting, verdictWithNodeProblems } from '#src/health/why/node-problems.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';

@@ -7,10 +7,10 @@ import { getHeapStatistics } from 'node:v8';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { VerifiedBackup } from '#src/backups/format/backup.ts';
 import { loadStoreFromBackup } from '#src/backups/format/read-store.ts';
-import { simulateRestore, type SimRestoreResult } from '#src/lab/sim/rehearsal.ts';
+import { simulateRestore, type SimRestoreResult } from '#src/sim/rehearsal.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
-import { formatWhyCommandOutput } from '#src/node/health/why/print.ts';
+import type { CauseChainExplanation } from '#src/health/why/read-objects.ts';
+import { formatWhyCommandOutput } from '#src/health/why/print.ts';
 import { formatTextTable } from '../help.ts';
 
 /** The memory needed per byte of backup: three simulated nodes each hold the state, a log and decoded objects. */

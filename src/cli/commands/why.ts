@@ -2,8 +2,8 @@
  * `kontiki why pod/web`: traces what an object is waiting for back to the root cause. Any node that responds can answer
  * the query.
  */
-import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
-import { formatWhyCommandOutput } from '#src/node/health/why/print.ts';
+import type { CauseChainExplanation } from '#src/health/why/read-objects.ts';
+import { formatWhyCommandOutput } from '#src/health/why/print.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { readChoiceFlag, DATA_FLAG, readFlags, readTextFlag, UsageError, type FlagTable } from '../usage.ts';

@@ -33,8 +33,8 @@ import {
   OUTCOME_MARKS,
   worstControllerOutcome,
 } from '#src/lab/controllers/verdict.ts';
-import { createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
-import { BUILT_INS, type ControllerModule, ownController } from '#src/lab/sim/controllers/programs.ts';
+import { createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
+import { BUILT_INS, type ControllerModule, ownController } from '#src/lab/controllers/simulated/programs.ts';
 import { formatTextTable } from '../help.ts';
 import { resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';

@@ -14,7 +14,7 @@ import {
   pairedDifference,
   significantDirection,
 } from '#src/lab/results.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { parseExperimentText } from './file.ts';
 import { COURSE_PROGRAM_LETTERS, courseProgramName, COURSE_PLANTED_BUGS, plantedBugIndexOf } from './programs.ts';
 import { runCampaignOnWorkers } from './workers.ts';

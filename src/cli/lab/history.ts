@@ -9,7 +9,7 @@ import { mkdir } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
-import { createPrng, type Prng } from '#src/lab/sim/random.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
 import { UsageError } from '../usage.ts';
 import { HistoryConnection, type HistoryCredentials, type HistoryNode, NOT_SENT } from './history-connection.ts';
 

@@ -19,7 +19,7 @@ import {
 import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, type ExperimentVariant } from '#src/host/experiment.ts';
 import type { TimedFault } from '#src/lab/chance.ts';
 import { type ExperimentWorld, type LabVariant, replicaSettingsOfVariant } from '#src/lab/experiment.ts';
-import type { InjectedFaultKind } from '#src/lab/faults.ts';
+import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createGitIgnoredDirectory, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { standingLeasesOf } from './local-conditions.ts';

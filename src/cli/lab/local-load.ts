@@ -3,10 +3,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { ExperimentRun } from '#src/lab/experiment.ts';
-import type { FinalNodeState, SimViolation } from '#src/lab/sim/history.ts';
-import { ApiLoadGenerator, finalStateFromList } from '#src/lab/sim/lab/api-load.ts';
-import { contentTypeOf, type ExperimentApi, placeClients } from '#src/lab/sim/lab/experiment-api.ts';
-import type { KontikiNodeStatus } from '#src/node/health/status.ts';
+import type { FinalNodeState, SimViolation } from '#src/sim/history.ts';
+import { ApiLoadGenerator, finalStateFromList } from '#src/lab/simulated/api-load.ts';
+import { contentTypeOf, type ExperimentApi, placeClients } from '#src/lab/simulated/experiment-api.ts';
+import type { KontikiNodeStatus } from '#src/health/status.ts';
 import { readAdminCredentials } from '../local/admin.ts';
 import { type ClusterFileLayout, type ClusterTopology, nodeApiUrl } from '../local/layout.ts';
 
@@ -19,7 +19,7 @@ const FINAL_MS_MAX = 60_000;
 const ANSWER_BYTES_MAX = 400 * 1024 * 1024;
 
 /**
- * Sends the requests of an experiment to the API of real nodes (src/lab/sim/lab/api-load.ts), and reads the final state of each node.
+ * Sends the requests of an experiment to the API of real nodes (src/lab/simulated/api-load.ts), and reads the final state of each node.
  */
 export class LocalLoad {
   readonly load: ApiLoadGenerator;

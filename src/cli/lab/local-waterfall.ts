@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { STEP_FLUSH_MS, takeRecordedSteps } from '#src/host/step-file.ts';
 import type { LabVariant } from '#src/lab/experiment.ts';
-import type { WaterfallMeasures, WaterfallMeter } from '#src/lab/sim/lab/waterfall-meter.ts';
+import type { WaterfallMeasures, WaterfallMeter } from '#src/lab/simulated/waterfall-meter.ts';
 import type { LocalLabCluster } from './local-cluster.ts';
 
 export async function measureLocalWaterfalls(

@@ -11,11 +11,11 @@ import { deriveLeadershipHistory, type RoleLogRecord } from '#src/lab/leadership
 import { desiredVoterCount } from '#src/cluster/voters.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
 import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
-import { DeploymentClient } from '#src/lab/sim/lab/deployment.ts';
-import { resolveVictims } from '#src/lab/victims.ts';
-import { WaterfallMeter, withWaterfalls } from '#src/lab/sim/lab/waterfall-meter.ts';
+import { DeploymentClient } from '#src/lab/simulated/deployment.ts';
+import { resolveVictims } from '#src/sim/victims.ts';
+import { WaterfallMeter, withWaterfalls } from '#src/lab/simulated/waterfall-meter.ts';
 import { sharedStepClockMs } from '#src/host/step-file.ts';
-import type { ExperimentApi } from '#src/lab/sim/lab/experiment-api.ts';
+import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';
 import { LocalLoad } from './local-load.ts';
 import { measureLocalWaterfalls } from './local-waterfall.ts';
 import {
@@ -27,7 +27,7 @@ import {
   type ExperimentWorld,
   type LabVariant,
 } from '#src/lab/experiment.ts';
-import { formatViolationReasons, runEndingForViolations } from '#src/lab/sim/lab/load.ts';
+import { formatViolationReasons, runEndingForViolations } from '#src/lab/simulated/load.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { LocalLabCluster, LOCALLY_INJECTABLE_FAULTS } from './local-cluster.ts';
 import { failedRunOutcome } from './player.ts';

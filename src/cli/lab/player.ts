@@ -3,11 +3,11 @@ import { readFile } from 'node:fs/promises';
 import { readFederationCrds } from '#src/host/manifests.ts';
 import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import { shrinkFailingRun } from '#src/lab/shrink.ts';
-import type { RunObserver } from '#src/lab/sim/lab/observed-group.ts';
+import type { RunObserver } from '#src/lab/simulated/observed-group.ts';
 import type { ShrunkFailingRun } from '#src/lab/results.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
-import { createDeterministicRunner } from '#src/lab/sim/lab/deterministic-code.ts';
-import { consensusCoreTimingOf, runConsensusExperiment, type LabHost } from '#src/lab/sim/lab/run.ts';
+import { createDeterministicRunner } from '#src/sim/deterministic-code.ts';
+import { consensusCoreTimingOf, runConsensusExperiment, type LabHost } from '#src/lab/simulated/run.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { resolvePlantedBugs } from './programs.ts';
 import { runWithRandomFaults, shrinkRandomFaultRun, FAILURE_SHRINK_MS_MAX } from './safety.ts';
@@ -75,7 +75,7 @@ async function withNodes(
     core: await loadConsensusCore(variant.core, { pace: consensusCoreTimingOf(variant.settings), rules }),
   };
   // Imported on demand: this module loads most of the program, and runs that simulate only consensus do not need it.
-  const { runFullNodeExperiment } = await import('#src/lab/sim/lab/nodes-run.ts');
+  const { runFullNodeExperiment } = await import('#src/lab/simulated/nodes-run.ts');
   return await runAsyncSimulation((settle) => runFullNodeExperiment(run, modules, { settle, observer }));
 }
 
@@ -100,7 +100,7 @@ async function withWorkload(run: ExperimentRun, policy: unknown): Promise<Experi
 }
 
 async function withSites(run: ExperimentRun): Promise<ExperimentRunOutcome> {
-  const { runFederationExperiment } = await import('#src/lab/sim/lab/sites-run.ts');
+  const { runFederationExperiment } = await import('#src/lab/simulated/sites-run.ts');
   const federationKinds = await readFederationCrds();
   return await runAsyncSimulation((settle) => runFederationExperiment(run, { federationKinds, settle }));
 }

@@ -4,7 +4,7 @@
  */
 import type { ExperimentRun } from '#src/lab/experiment.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 
 /** The planted bugs, each of which a few dozen seeds are enough to find. The first entry is a correct program. */
 export const COURSE_PLANTED_BUGS: readonly { text: string; mutation?: ReplicaPlantedBug }[] = [

@@ -5,9 +5,9 @@ import { loadRaftRules } from '#src/host/rules-module.ts';
 import { type ExperimentRun, type ExperimentRunOutcome, replicaSettingsOfVariant } from '#src/lab/experiment.ts';
 import type { ShrunkFailingRun } from '#src/lab/results.ts';
 import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
-import { type ConsensusSimCase, type ConsensusSimResult, randomConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
-import { shrinkConsensusCase } from '#src/lab/sim/consensus/shrink.ts';
-import { formatViolationReasons, runEndingForViolations } from '#src/lab/sim/lab/load.ts';
+import { type ConsensusSimCase, type ConsensusSimResult, randomConsensusSimCase } from '#src/sim/consensus/run.ts';
+import { shrinkConsensusCase } from '#src/sim/consensus/shrink.ts';
+import { formatViolationReasons, runEndingForViolations } from '#src/lab/simulated/load.ts';
 import { runConsensusCase } from '../sim/consensus.ts';
 import { runAsyncSimulation } from '../sim/event-loop.ts';
 
@@ -24,7 +24,7 @@ export async function runWithRandomFaults(run: ExperimentRun): Promise<Experimen
 async function huntNodes(run: ExperimentRun): Promise<ExperimentRunOutcome> {
   const { seed, variant, hunt } = run;
   // Imported on demand, as in `kontiki sim`.
-  const { runSimulation } = await import('#src/lab/sim/run.ts');
+  const { runSimulation } = await import('#src/sim/run.ts');
   const own = { rules: await loadRaftRules(variant.rules), replica: replicaSettingsOfVariant(variant.settings) };
   const mutations = variant.mutations as ReplicaPlantedBug[];
   const result = await runAsyncSimulation((settle) =>

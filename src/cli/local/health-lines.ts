@@ -3,8 +3,8 @@
  * started.
  */
 import { formatNodeProblem } from '#src/base/problems.ts';
-import { isLeaderOrAlarmProblem, type HealthReport } from '#src/node/health/health.ts';
-import type { SelfTest } from '#src/node/health/self-tests.ts';
+import { isLeaderOrAlarmProblem, type HealthReport } from '#src/health/health.ts';
+import type { SelfTest } from '#src/health/self-tests.ts';
 import { withUserInvocation } from '../self.ts';
 
 /**

@@ -4,7 +4,7 @@
  */
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
-import type { ClusterOverview } from '#src/node/health/overview.ts';
+import type { ClusterOverview } from '#src/health/overview.ts';
 import { fetchAllNodeStatuses, readRequestCredentials, sendRequestToNode } from './admin.ts';
 import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 

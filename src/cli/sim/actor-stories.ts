@@ -30,8 +30,8 @@ import {
   storyReplicasValidator,
   storyTargetValidator,
   type UserStep,
-} from '#src/lab/sim/search/actors/story.ts';
-import { recordWithSameValue } from '#src/lab/sim/search/case-fields.ts';
+} from '#src/search/actors/story.ts';
+import { recordWithSameValue } from '#src/search/case-fields.ts';
 import { UsageError } from '../usage.ts';
 
 const SHIPPED_FOLDER = 'cluster-config/experiments/actors/';

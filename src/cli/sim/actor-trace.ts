@@ -1,5 +1,5 @@
 /** `kontiki lab trace` for a counterexample that the search has saved in the world `actors`. */
-import { traceActorsCase } from '#src/lab/sim/search/actors/trace.ts';
+import { traceActorsCase } from '#src/lab/exhaustive/trace.ts';
 import type { RunTrace } from '#src/lab/trace.ts';
 import { readSavedSimulationCase } from './saved-case.ts';
 import { refusingBadInput } from './search.ts';

@@ -7,11 +7,11 @@ import {
   type RaftGroupRunObserver,
   randomConsensusSimCase,
   simulateConsensusCase,
-} from '#src/lab/sim/consensus/run.ts';
-import { withCanonicalFaultNames } from '#src/lab/sim/consensus/faults.ts';
+} from '#src/sim/consensus/run.ts';
+import { withCanonicalFaultNames } from '#src/sim/consensus/faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
-import { shrinkConsensusCase } from '#src/lab/sim/consensus/shrink.ts';
+import { shrinkConsensusCase } from '#src/sim/consensus/shrink.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { loadConsensusCore } from './cores.ts';
 import { createSimHost } from './event-loop.ts';

@@ -13,9 +13,8 @@ import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { CpuWaitExcludingClock } from '#src/drivers/system/unloaded-clock.ts';
 import { loadFreshModuleExport } from '#src/host/rules-module.ts';
-import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
-import type { Core, CoreMaker, Start, Work } from '#src/lab/sim/cores/core.ts';
-import { type ConsensusCoreTiming, createBuiltInRaftCoreFactory } from '#src/lab/sim/cores/kontiki.ts';
+import type { Core, CoreMaker, Start, Work, ConsensusCoreChoice } from '#src/sim/cores/core.ts';
+import { type ConsensusCoreTiming, createBuiltInRaftCoreFactory } from '#src/sim/cores/kontiki.ts';
 import { UsageError } from '../usage.ts';
 
 export const BUILT_IN_CONSENSUS_CORE_NAME = 'kontiki';

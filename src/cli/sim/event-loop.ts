@@ -1,6 +1,6 @@
 /** Runs a simulated world in this process: one event at a time, with all promises settled in between. */
 import { createHash } from 'node:crypto';
-import type { SimHost } from '#src/lab/sim/engine.ts';
+import type { SimHost } from '#src/sim/engine.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import type { SimOptions } from './options.ts';
 import type { SimSeedOutcome } from './totals.ts';
@@ -109,7 +109,7 @@ export async function runAsyncSimulation<T>(play: (settle: () => Promise<void>) 
 export async function runFullNodeSimulation(seed: number, wanted: SimOptions): Promise<SimSeedOutcome> {
   // Imported on demand, because this is most of the program and processes that run only the consensus tier do not need
   // it.
-  const { runSimulation } = await import('#src/lab/sim/run.ts');
+  const { runSimulation } = await import('#src/sim/run.ts');
   const startedMs = performance.now();
   const { profile, nodes = 3, writes, mutation } = wanted;
   const mutations = mutation === 'none' ? {} : { mutations: [mutation] };

@@ -1,8 +1,8 @@
 /** What `kontiki sim --search --exhaustive` prints of graphs: what was covered, and which guarantee needs which safeguard. */
 import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';
-import type { ActorStory } from '#src/lab/sim/search/actors/story.ts';
-import { type SimExhaustiveOptions, searchSimGraph, type SimWorldSearchStats } from '#src/lab/sim/search/search.ts';
-import type { SearchableSimWorld, SimGraphCoverage } from '#src/lab/sim/search/world.ts';
+import type { ActorStory } from '#src/search/actors/story.ts';
+import { type SimExhaustiveOptions, searchSimGraph, type SimWorldSearchStats } from '#src/search/search.ts';
+import type { SearchableSimWorld, SimGraphCoverage } from '#src/search/world.ts';
 
 const LINE_WIDTH = 120;
 

@@ -1,7 +1,7 @@
 /** `kontiki sim --mutants`: plants each known bug in turn and measures how long the simulator needs to find it. */
 import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
-import { randomConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
-import type { FaultProfile } from '#src/lab/sim/faults.ts';
+import { randomConsensusSimCase } from '#src/sim/consensus/run.ts';
+import type { FaultProfile } from '#src/sim/faults.ts';
 import { runConsensusCase } from './consensus.ts';
 
 interface MutantFound {

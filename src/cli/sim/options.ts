@@ -1,8 +1,8 @@
 /** The options that `kontiki sim` applies to each seed. */
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
-import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
-import type { FaultProfile } from '#src/lab/sim/faults.ts';
-import type { PlantedSiteBug } from '#src/lab/sim/sites/planted-bugs.ts';
+import type { ConsensusCoreChoice } from '#src/sim/cores/core.ts';
+import type { FaultProfile } from '#src/sim/faults.ts';
+import type { PlantedSiteBug } from '#src/sim/sites/planted-bugs.ts';
 
 export const SIM_TIERS = ['nodes', 'consensus', 'federation'] as const;
 

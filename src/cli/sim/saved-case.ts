@@ -9,8 +9,8 @@ import {
   stringValidator,
   type Validator,
 } from '#src/base/validators.ts';
-import { validateSimCaseFile } from '#src/lab/sim/search/case-fields.ts';
-import type { ReplayableSimCase } from '#src/lab/sim/search/world.ts';
+import { validateSimCaseFile } from '#src/search/case-fields.ts';
+import type { ReplayableSimCase } from '#src/search/world.ts';
 import { UsageError } from '../usage.ts';
 import { SIM_SEARCH_WORLDS, type CodeUnderTest } from './worlds.ts';
 

@@ -1,21 +1,21 @@
 /**
  * `kontiki sim --search` and `--replay`: selects the simulated worlds to search for bugs, prints the coverage, and
  * shrinks, prints and saves a failing test case.
- * Read next: worlds.ts, src/lab/sim/search/search.ts.
+ * Read next: worlds.ts, src/search/search.ts.
  */
 import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import type { ActorStory } from '#src/lab/sim/search/actors/story.ts';
-import { describeSimCase, shrinkSimCounterexample } from '#src/lab/sim/search/finding.ts';
-import { GRAPH_STATES_MAX } from '#src/lab/sim/search/graph.ts';
+import type { ActorStory } from '#src/search/actors/story.ts';
+import { describeSimCase, shrinkSimCounterexample } from '#src/search/finding.ts';
+import { GRAPH_STATES_MAX } from '#src/search/graph.ts';
 import {
   searchSimWorldsByCoverage,
   searchSimWorldsExhaustively,
   type SimExhaustiveOptions,
   type SimWorldSearchStats,
-} from '#src/lab/sim/search/search.ts';
-import type { SearchableSimWorld, SimCounterexample } from '#src/lab/sim/search/world.ts';
+} from '#src/search/search.ts';
+import type { SearchableSimWorld, SimCounterexample } from '#src/search/world.ts';
 import { resolveOutputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import {

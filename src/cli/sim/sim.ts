@@ -7,10 +7,10 @@
  */
 import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { readFederationCrds } from '#src/host/manifests.ts';
-import { faultProfiles } from '#src/lab/sim/faults.ts';
-import { isPlantedSiteBug, PLANTED_SITE_BUGS } from '#src/lab/sim/sites/planted-bugs.ts';
-import { type MultiSiteSimResult, runMultiSiteSimulation } from '#src/lab/sim/sites/run.ts';
-import { missedCoverageMarks } from '#src/lab/sim/state-checks.ts';
+import { faultProfiles } from '#src/sim/faults.ts';
+import { isPlantedSiteBug, PLANTED_SITE_BUGS } from '#src/sim/sites/planted-bugs.ts';
+import { type MultiSiteSimResult, runMultiSiteSimulation } from '#src/sim/sites/run.ts';
+import { missedCoverageMarks } from '#src/sim/state-checks.ts';
 import { resolveOutputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { readChoiceFlag, readIntegerFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';

@@ -4,7 +4,7 @@
  */
 import { describeCurrentFaultTolerance, tolerableVoterLosses } from '#src/cluster/survival.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
-import { describeVoterProblems } from '#src/node/health/overview.ts';
+import { describeVoterProblems } from '#src/health/overview.ts';
 import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
 

@@ -7,7 +7,7 @@ import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { STORE_COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
-import type { DoctorReport } from '#src/node/health/examination.ts';
+import type { DoctorReport } from '#src/health/examination.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
 import { formatTextTable } from '../help.ts';
 import { getIfExists, noNodeRespondsFault, requestWithFailover } from '../local/admin.ts';

@@ -16,7 +16,7 @@ export const FAULT_LEASE_MS_MAX = 120_000;
 export interface InjectedFaultLease {
   /** The id of the injected fault; undefined if the node need not report whether it was affected. */
   id?: number;
-  /** The kind of fault, as named in src/lab/faults.ts; or `network` or `disk`, for those fields of the experiment. */
+  /** The kind of fault, as named in src/sim/fault-kinds.ts; or `network` or `disk`, for those fields of the experiment. */
   kind: 'network' | 'disk' | 'mute' | 'slow-link' | 'lossy-link' | 'pause' | 'slow-disk' | 'hung-disk' | 'full-disk';
   /** The end of the fault, by the wall clock. */
   untilMs: number;

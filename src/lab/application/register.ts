@@ -8,7 +8,7 @@
  * which every two clusters that overlap in time meet once, and to keep two reads of each. Leaving out whole clusters or
  * single reads never makes a linearizable history wrong, so a window that fails is a true finding.
  */
-import { checkLinearizable, type HistoryOperation, type SequentialModel } from '#src/lab/sim/linearizability.ts';
+import { checkLinearizable, type HistoryOperation, type SequentialModel } from '#src/sim/linearizability.ts';
 import { type ClientAttempt, type ClientHistory, type ClientRead, endOfAttempt } from './history.ts';
 
 const WINDOW_CLUSTERS = 100;

@@ -1,6 +1,6 @@
 /** Draws the faults of a run from its seed, and writes a schedule down. All variants get the same. Pure. */
 import { stringify } from 'yaml';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import type { ApplicationExperiment } from './experiment.ts';
 import type { ApplicationFaultEntry } from './fault-entries.ts';
 

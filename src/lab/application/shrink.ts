@@ -4,7 +4,7 @@
  * therefore small, but not proven to be the smallest.
  */
 import { parsePodFaultRequest } from '#src/base/pod-faults.ts';
-import { shrinkFailingCase } from '#src/lab/sim/engine.ts';
+import { shrinkFailingCase } from '#src/sim/engine.ts';
 import type { ApplicationExperiment } from './experiment.ts';
 import { withOverlappingFaults } from './fault-entries.ts';
 import { counted, listApplicationFindings } from './findings.ts';

@@ -4,7 +4,7 @@
  * (src/node/step-recorder.ts), and this folder evaluates them.
  * Owns: the measures and figures of `pods.waterfall`.
  * Read next: causes.ts (which write led to which), waits.ts (where the time went), figure.ts,
- * ../sim/lab/waterfall-meter.ts (a run's measures).
+ * ../simulated/waterfall-meter.ts (a run's measures).
  */
 
 /** What an actor can wait for, with the words of the figure's legend. */

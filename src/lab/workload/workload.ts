@@ -7,7 +7,7 @@
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { Fault } from '#src/base/fault.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 
 export interface SchedulerWorkloadPod {
   name: string;

@@ -39,7 +39,7 @@ import type { AgentReport, ServerAddressList } from '../membership/agent-report.
 import { removeJoinRecord } from '../membership/bootstrap.ts';
 import { apiAddressOf } from '../settings/config.ts';
 import { announceStop, createShutdownStepRunner } from '../shutdown-steps.ts';
-import type { HealthReport, NodeHealthMonitor } from '../health/health.ts';
+import type { HealthReport, NodeHealthMonitor } from '#src/health/health.ts';
 import { type NodeIdentityAndLinks, openNodeLinks, prepareNetwork } from '../membership/links.ts';
 import { createPeerAdmissionGuard } from '../membership/member-guard.ts';
 import type { NodeOptions } from '../options.ts';

@@ -15,7 +15,7 @@ import { type HelperProcessKeys, helperProcessKeysOf, registrySettingsOf } from 
 import type { NodeConfig } from '../settings/config.ts';
 import type { ServerContext } from '../shared-parts.ts';
 import type { HostInfo } from '../options.ts';
-import { noLeaderReason } from '../health/status.ts';
+import { noLeaderReason } from '#src/health/status.ts';
 import { versionInfo } from '../version.ts';
 import { createWorkerStateFeed, type WorkerStateFeed } from './feed.ts';
 import type { FromApiWorker, ToApiWorker } from './worker.ts';

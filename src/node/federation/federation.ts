@@ -15,7 +15,7 @@ import {
 } from '#src/federation/links/names.ts';
 import type { ForwardedLinkHeader } from '#src/federation/links/relay.ts';
 import type { ClusterCapacity, ClusterName, ClusterResourceTotals } from '#src/federation/shared-records.ts';
-import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
+import type { CauseChainExplanation } from '#src/health/why/read-objects.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import type { RemoteClusterProxy } from '#src/server/apiserver/far-clusters.ts';
 import type { Identity } from '#src/client/client.ts';

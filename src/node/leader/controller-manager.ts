@@ -19,7 +19,7 @@ import type { Client } from '#src/client/client.ts';
 import { createWritePacer } from '#src/client/paced-writes.ts';
 import { getVolumeRecord } from '#src/volumes/records/records.ts';
 import type { NodeConfig } from '../settings/config.ts';
-import type { SchedulingExplanation } from '../health/why/why.ts';
+import type { SchedulingExplanation } from '#src/health/why/why.ts';
 import type { NodeTimingSettings } from '../settings/times.ts';
 
 /** What controllers need from the server besides the store: its keys, its links and other API servers. */

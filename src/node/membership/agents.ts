@@ -11,7 +11,6 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { PeerState } from '#src/base/ports/peers.ts';
-import type { Problem } from '#src/base/ports/problems.ts';
 import {
   findInvalidField,
   boundedListCheck,
@@ -28,6 +27,7 @@ import type { ClusterRecords, RegisteredAgent } from '#src/cluster/records.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { serveAgentApiRequests } from '#src/server/apiserver/agent-requests.ts';
+import type { AgentView } from '#src/health/status.ts';
 import { AGENT_REPORT_RPC, type AgentReport, type ServerAddressList } from './agent-report.ts';
 import { reachablePeers } from './peer-liveness.ts';
 
@@ -43,20 +43,6 @@ const AWAITED =
 const REPORT_GOOD_MS = 10_000;
 /** How often a server lists the agents. */
 const POLL_MS = 1000;
-
-/** An agent as `kontiki status` shows it. */
-export interface AgentView {
-  name: string;
-  /** The HOST:PORT at which the agent accepts API requests. */
-  address: string;
-  ready: boolean;
-  unready?: string;
-  version?: string;
-  /** Set if the agent reports to this server. Other servers only know that it is reachable. */
-  isReported?: true;
-  /** The agent's problems; absent if it has none, or if it reports to another server. */
-  problems?: Problem[];
-}
 
 export interface AgentReportServer {
   start(): void;

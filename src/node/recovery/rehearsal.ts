@@ -1,5 +1,5 @@
 /**
- * Prepares a backup's state for a rehearsal in a simulated cluster (src/lab/sim/rehearsal.ts). The trust roots are replaced
+ * Prepares a backup's state for a rehearsal in a simulated cluster (src/sim/rehearsal.ts). The trust roots are replaced
  * by simulated ones, once the real ones are shown to decrypt. Webhooks are removed, since nothing answers them there.
  */
 import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';

@@ -3,7 +3,7 @@
  * Read next: routes.ts (/cluster/v1), log-routes.ts, metrics-routes.ts; server/apiserver/route.ts says what a route is.
  */
 import { createKubeconfigPermissions } from '../credentials/access-rights.ts';
-import { createDoctorService } from '../health/examination.ts';
+import { createDoctorService } from '#src/health/examination.ts';
 import { sharedApiAddressOf } from '../network/moving-addresses.ts';
 import type { ServerVolumes } from '../storage/volumes.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -30,16 +30,16 @@ import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import { LAST_BACKUP_TIME_GAUGE } from '../recovery/backups.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { isLoopbackHost } from '../network/network-address.ts';
-import { createClusterOutlook } from '../health/outlook.ts';
-import { readDataProtectionFacts } from '../health/protection-facts.ts';
-import { createClusterDiagnoser, type LiveSources, privilegedSourcesOf } from '../health/diagnoses.ts';
-import { createNotificationWatch, type NotificationWatch } from '../health/notifications/notifications.ts';
-import { NotificationStore } from '../health/notifications/store.ts';
-import { surveyForNotifications } from '../health/notifications/survey.ts';
-import { noLeaderReason } from '../health/status.ts';
+import { createClusterOutlook } from '#src/health/outlook.ts';
+import { readDataProtectionFacts } from '#src/health/protection-facts.ts';
+import { createClusterDiagnoser, type LiveSources, privilegedSourcesOf } from '#src/health/diagnoses.ts';
+import { createNotificationWatch, type NotificationWatch } from '#src/health/notifications/notifications.ts';
+import { NotificationStore } from '#src/health/notifications/store.ts';
+import { surveyForNotifications } from '#src/health/notifications/survey.ts';
+import { noLeaderReason } from '#src/health/status.ts';
 import { notificationRoutes } from './notification-routes.ts';
-import { createObserver } from '../health/observers.ts';
-import { createClusterOverview } from '../health/overview.ts';
+import { createObserver } from '#src/health/observers.ts';
+import { createClusterOverview } from '#src/health/overview.ts';
 import { createCrashStatesRoutes } from '../crash-states/crash-states.ts';
 import { createPodFaultRoutes } from '../faults/faults.ts';
 import { imageRoutes } from './image-routes.ts';

@@ -17,9 +17,9 @@ import {
   validateNotificationSettings,
   validateNotificationSilence,
 } from '#src/telemetry/notify/services/receivers.ts';
-import { describeIncidents } from '../health/notifications/incident-views.ts';
-import { testReceiver } from '../health/notifications/notifications.ts';
-import type { NotificationStore } from '../health/notifications/store.ts';
+import { describeIncidents } from '#src/health/notifications/incident-views.ts';
+import { testReceiver } from '#src/health/notifications/notifications.ts';
+import type { NotificationStore } from '#src/health/notifications/store.ts';
 import { defineClusterRoute, readJsonRequestBody } from './cluster-route.ts';
 
 const SILENCE_SECONDS_MAX = 30 * 86_400;

@@ -29,7 +29,7 @@ import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { TrustRotator } from '#src/cluster/rotator.ts';
 import { createCertificateRoutes } from './certificate-routes.ts';
 import { generateBackupChunks, sendBackup } from '#src/backups/format/backup.ts';
-import type { DoctorService } from '../health/examination.ts';
+import type { DoctorService } from '#src/health/examination.ts';
 import { reachablePeers } from '../membership/peer-liveness.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
@@ -38,7 +38,7 @@ import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import { checkPeerAddress, sha256HexOfText, checkMemberName, parseJoinRequest } from '#src/cluster/join.ts';
 import { executeMembershipRequest, parseMembershipRequest, requireNotLeaving } from '#src/cluster/operations.ts';
 import { createSecretsRoutes } from './secrets-routes.ts';
-import { noLeaderReason } from '../health/status.ts';
+import { noLeaderReason } from '#src/health/status.ts';
 import type { ServerVolumes } from '../storage/volumes.ts';
 
 /** The pause between two chunks of 1 MiB. */

@@ -5,7 +5,7 @@
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { findCurrentMember } from '#src/cluster/member-names.ts';
-import type { CauseChainExplanation, ExplanationFocus } from '#src/node/health/why/read-objects.ts';
+import type { CauseChainExplanation, ExplanationFocus } from '#src/health/why/read-objects.ts';
 import type { HttpRouteCall } from '#src/server/apiserver/route.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
@@ -17,7 +17,7 @@ import {
   type ActorReport,
   type SchedulingExplanation,
   type ExplanationSources,
-} from '#src/node/health/why/why.ts';
+} from '#src/health/why/why.ts';
 
 const TIMEOUT_MS = 1000;
 /** The kind of `kontiki why` query that the Pod's kubelet answers; the leader answers all other kinds. */

@@ -22,7 +22,7 @@ export interface CauseChainTransition {
   cause?: string;
 }
 
-/** The response of GET /cluster/v1/why (src/node/health/why/why.ts). */
+/** The response of GET /cluster/v1/why (src/health/why/why.ts). */
 export interface CauseChainResponse {
   chain: {
     kind: string;

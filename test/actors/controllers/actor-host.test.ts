@@ -5,8 +5,8 @@ import type { ReconcilePlan } from '#actors/plan.ts';
 import { buildLifecycle } from '#actors/life.ts';
 import { createActorHost, IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';
 import { JOBS } from '#src/api/resources.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createSimLog } from '#src/sim/log.ts';
 import { settle } from '#test/support/virtual.ts';
 
 test('the actor host reports an impossible transition with the object, both states and the event, and keeps running', async (t) => {

@@ -13,7 +13,7 @@ import { CRD_CLEANUP_BATCH_OBJECTS } from '#actors/controllers/definitions.ts';
 import { createInformers } from '#actors/controllers/informers.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { changeLoadedImages, readLoadedImages } from '#src/client/loaded-images.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import {
   API_SERVICES,
   CONFIG_MAPS,

@@ -4,7 +4,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { CRD_CLEANUP_BATCH_OBJECTS } from '#actors/controllers/definitions.ts';
 import { createControllers } from '#actors/controllers/controllers.ts';
 import type { Client } from '#src/client/client.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 const CRDS = { group: 'apiextensions.k8s.io', version: 'v1', resource: 'customresourcedefinitions' };

@@ -4,9 +4,9 @@
  * KONTIKI_SEEDS (`npm run test:long`) it crashes at every single transition, once per run.
  */
 import test from 'ava';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { liveThrough, type EndState } from '#test/support/all-kinds.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 /** The maximum number of runs. Transitions that only a failover causes appear in the later runs. */
 const RUNS_MAX = isLong ? 10 : 2;

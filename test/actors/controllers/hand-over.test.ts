@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { createControllers } from '#actors/controllers/controllers.ts';
 import { PODS, REPLICA_SETS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';

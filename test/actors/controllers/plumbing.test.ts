@@ -14,7 +14,7 @@ import type { Client } from '#src/client/client.ts';
 import { createEventRecorder, EVENT_FLUSH_MS, EVENT_RATE_LIMIT_BURST } from '#src/client/event-recorder.ts';
 import { createInformer, INFORMER_RETRY_MIN_MS } from '#src/client/informer.ts';
 import { IndexedObjectCache, LABEL_INDICES_MAX } from '#src/client/object-copy.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { busyClock } from '#test/support/busy-clock.ts';

@@ -17,7 +17,7 @@ import {
   RESOURCE_SLICES,
 } from '#src/api/resources.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 const place = { namespace: 'default' };

@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { DEPLOYMENTS, PODS, REPLICA_SETS } from '#src/api/resources.ts';
 import { createInformer } from '#src/client/informer.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 const SEEDS = [1, 2, 19, 39];

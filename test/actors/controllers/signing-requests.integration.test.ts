@@ -9,7 +9,7 @@ import { SIGNING_REQUESTS } from '#src/api/resources.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { Identity } from '#src/client/client.ts';
 import { certificateExpiryMs, readSigningRequest } from '#src/base/signing-request.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { CLOCK_TRUSTED_AFTER_MS } from '#src/base/stored-time.ts';
 

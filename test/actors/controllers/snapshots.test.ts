@@ -31,7 +31,7 @@ import {
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
-import { explainWhyWaiting } from '#src/node/health/why/why.ts';
+import { explainWhyWaiting } from '#src/health/why/why.ts';
 import { definitions, FILE, fileText } from '#test/scripts/snapshots/definitions.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { TestDriver } from '#test/support/csi-driver.ts';

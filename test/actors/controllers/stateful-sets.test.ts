@@ -8,7 +8,7 @@ import type { ControllerRevision, StatefulSet, StatefulSetSpec } from '#src/api/
 import { CONTROLLER_REVISIONS, EVENTS, NODES, PODS, STATEFUL_SETS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { createInformer } from '#src/client/informer.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 
 const place = { namespace: 'default' };

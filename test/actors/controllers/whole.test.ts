@@ -11,7 +11,7 @@ import type { Deployment } from '#src/api/objects/workloads.ts';
 import { createControllers } from '#actors/controllers/controllers.ts';
 import { DEPLOYMENTS, ENDPOINT_SLICES, LEASES, NODES, PODS, SERVICES } from '#src/api/resources.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 const CONFIG = { nodeMonitorGraceMs: 10_000, podEvictionMs: 10_000 };

@@ -16,7 +16,7 @@ import type { PreemptionVictim } from '#actors/scheduler/preemption.ts';
 import { compilePolicy, type PolicyNode, type SchedulingPolicy } from '#actors/scheduler/policy.ts';
 import { createEngine } from '#actors/scheduler/policy-engine.ts';
 import { buildNodeInfo, SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
-import { createSimPolicyRunner } from '#src/lab/sim/lab/policies.ts';
+import { createSimPolicyRunner } from '#src/lab/simulated/policies.ts';
 import { podOf, schedulerLab } from '#test/support/scheduler-lab.ts';
 import cheapAndQuiet from '../../../cluster-config/examples/cheap-and-quiet.ts';
 

@@ -4,7 +4,7 @@ import type { SchedulerPolicyRequest } from '#actors/scheduler/policy-engine.ts'
 import { SchedulerPolicyHost } from '#actors/scheduler/policy-slot.ts';
 import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 import type { StorageInformers } from '#actors/scheduler/storage.ts';
-import { createSimPolicyRunner } from '#src/lab/sim/lab/policies.ts';
+import { createSimPolicyRunner } from '#src/lab/simulated/policies.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { drained } from '#test/support/virtual.ts';

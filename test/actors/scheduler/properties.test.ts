@@ -14,8 +14,8 @@ import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import type { PreemptionVictim } from '#actors/scheduler/preemption.ts';
 import { profileOf } from '#actors/scheduler/profiles.ts';
 import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
-import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import { isLong, seedsOf } from '#test/lab/sim/seeds.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
+import { isLong, seedsOf } from '#test/sim/seeds.ts';
 
 const SEEDS = isLong ? seedsOf(1) : 12;
 const STEPS = 120;

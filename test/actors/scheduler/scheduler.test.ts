@@ -7,7 +7,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { EVENTS, NODES, PODS } from '#src/api/resources.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';

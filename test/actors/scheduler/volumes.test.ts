@@ -25,7 +25,7 @@ import {
   VOLUME_CLAIMS,
 } from '#src/api/resources.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { createMetrics } from '#src/base/metrics.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 

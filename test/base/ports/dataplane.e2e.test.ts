@@ -18,7 +18,7 @@ import { findNetworkTools } from '#src/drivers/dataplane/routed.ts';
 import { renderServiceTable } from '#src/drivers/dataplane/service-nftables.ts';
 import type { Dataplane, DataplaneServicePort, NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { runInShell, SHELL_QUEUE_MAX } from '#src/drivers/system/shells.ts';
-import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
+import { createSimDataplane, createSimDataplaneHost } from '#src/sim/dataplane.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 import { withOldIptables } from '#test/support/old-netfilter.ts';

@@ -19,7 +19,7 @@ import { connectDockerEngine, createDockerRuntime } from '#src/drivers/docker/do
 import { resolveDockerEngineAddress } from '#src/drivers/docker/engine-address.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import { runContainerCommand } from '#src/kubelet/pod/run-command.ts';
-import { isLong } from '#test/lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { hasContainerd, startContainerd } from '#test/support/containerd.ts';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { memoryLog } from '#test/support/memory-log.ts';

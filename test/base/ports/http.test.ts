@@ -3,11 +3,11 @@ import test from 'ava';
 
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createSimHttp } from '#src/lab/sim/http.ts';
-import { createSimNetwork } from '#src/lab/sim/transport.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createSimCrypto } from '#src/sim/crypto.ts';
+import { createSimHttp } from '#src/sim/http.ts';
+import { createSimNetwork } from '#src/sim/transport.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { settle } from '#test/support/virtual.ts';
 import { httpContract } from './contracts/http.ts';
 

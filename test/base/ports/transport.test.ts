@@ -7,10 +7,10 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { LinkTlsCredentials, SharedPortServers, Transport, TransportLink } from '#src/base/ports/transport.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createSimNetwork } from '#src/lab/sim/transport.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createSimCrypto } from '#src/sim/crypto.ts';
+import { createSimNetwork } from '#src/sim/transport.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { settle } from '#test/support/virtual.ts';
 import { transportContract } from './contracts/transport.ts';
 

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
-import { SimVolumeDisk } from '#src/lab/sim/volumes/process/disk.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createPrng } from '#src/sim/random.ts';
+import { SimVolumeDisk } from '#src/search/volumes/process/disk.ts';
 import { settle } from '#test/support/virtual.ts';
 
 export type DiskWork = (disk: VolumeDisk, root: string) => Promise<unknown>;

@@ -9,9 +9,9 @@ import type {
 } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
-import { SimProcessIncarnation, SimVolumeNetwork } from '#src/lab/sim/volumes/process/network.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createPrng } from '#src/sim/random.ts';
+import { SimProcessIncarnation, SimVolumeNetwork } from '#src/search/volumes/process/network.ts';
 import { settle } from '#test/support/virtual.ts';
 import { certificatesOf } from '#test/volumes/process-world.ts';
 

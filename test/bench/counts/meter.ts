@@ -5,8 +5,8 @@
  */
 import { registerHooks } from 'node:module';
 import type { Wal } from '#src/consensus/wal/wal.ts';
-import type { SimCluster } from '#src/lab/sim/cluster.ts';
-import type { SimNode } from '#src/lab/sim/node.ts';
+import type { SimCluster } from '#src/sim/cluster.ts';
+import type { SimNode } from '#src/sim/node.ts';
 
 export const COUNTERS = [
   'turns',

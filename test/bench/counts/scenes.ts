@@ -8,8 +8,8 @@ import type { WorkTable } from './counts.ts';
 import { COUNTERS, type WorkCounts, WorkMeter } from './meter.ts';
 
 const meter = new WorkMeter({ listsSites: process.argv.includes('--sites') });
-const { configMapsPath, SimApiClient } = await import('#src/lab/sim/api-client.ts');
-const { createSimCluster } = await import('#src/lab/sim/cluster.ts');
+const { configMapsPath, SimApiClient } = await import('#src/sim/api-client.ts');
+const { createSimCluster } = await import('#src/sim/cluster.ts');
 const { drained } = await import('#test/support/virtual.ts');
 
 const REQUESTS = 200;

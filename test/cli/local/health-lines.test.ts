@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { NetworkCheckResult } from '#src/base/ports/dataplane.ts';
 import { formatNodeHealthLines } from '#src/cli/local/health-lines.ts';
-import { networkTestResultsForPods } from '#src/node/health/probes.ts';
+import { networkTestResultsForPods } from '#src/health/probes.ts';
 
 const PASSED: NetworkCheckResult = { result: 'passed', detail: 'answered' };
 const FAILED: NetworkCheckResult = { result: 'failed', detail: 'refused' };

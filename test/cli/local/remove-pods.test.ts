@@ -1,10 +1,10 @@
 import test from 'ava';
 import type { SandboxSpec } from '#src/base/ports/runtime.ts';
 import { removeAllPods } from '#src/cli/local/remove-pods.ts';
-import { createSimRuntime } from '#src/lab/sim/runtime.ts';
-import { createSimRuntimeHost } from '#src/lab/sim/runtime-host.ts';
-import { createSimVolumes } from '#src/lab/sim/volumes.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimRuntime } from '#src/sim/runtime.ts';
+import { createSimRuntimeHost } from '#src/sim/runtime-host.ts';
+import { createSimVolumes } from '#src/sim/volumes.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { settle } from '#test/support/virtual.ts';
 
 function createBench() {

@@ -6,7 +6,7 @@ import { decodeAgentApiResponseHead, encodeAgentApiResponseHead } from '#src/cli
 import { createRemoteClient, type RemoteApiRequest } from '#src/client/remote/remote-client.ts';
 import { createOfflineCachingClient, type OfflineListStorage } from '#src/client/remote/offline-cache.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 
 const identity = { user: 'system:node:a1', groups: ['system:nodes'] };

@@ -3,7 +3,7 @@ import test, { type ExecutionContext } from 'ava';
 import { startKubectlServer, type KubectlServer } from '#test/support/kubectl-server.ts';
 import { kubectls } from '#test/support/kubectls.ts';
 import { needs } from '#test/support/needs.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { CUSTOM_ROWS } from './rows-more.ts';
 
 type Run = (args: string, stdin?: unknown) => Promise<string>;

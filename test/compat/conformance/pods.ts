@@ -1,7 +1,7 @@
 /** The conformance tests whose backend is a Pod behind a Service, and some that wait for Pods. */
 import type { ExecutionContext } from 'ava';
 import type { Lab } from '#test/support/lab.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import type { Json } from './asked.ts';
 import { realCluster, SERVICE, SPACE, sweep, type RealCluster } from './real-cluster.ts';
 import { WEBHOOK_ROWS, type REAL_ROWS } from './rows-more.ts';

@@ -5,7 +5,7 @@
 import { bootstrapState, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import type { Raft, RaftConfig, RaftMutation } from '#src/consensus/raft/raft.ts';
 import type { ConfigurationChange, NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
-import { createPrng, type Prng } from '#src/lab/sim/random.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
 import { Checks } from './checks.ts';
 import { plantedMutations } from './plant.ts';
 import { Member } from './member.ts';

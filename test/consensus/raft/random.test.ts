@@ -10,7 +10,7 @@ import type { RaftMutation } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { Network } from './network.ts';
 import type { Envelope } from './network.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { randomRun } from './random-run.ts';
 
 const RUNS = isLong ? 200 : 8;

@@ -4,7 +4,7 @@ import test from 'ava';
 import { CommittedEntryApplier } from '#src/consensus/replica/state/applier.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { RaftEntry } from '#src/consensus/raft/types.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { partsOf } from './parts.ts';

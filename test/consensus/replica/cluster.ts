@@ -12,10 +12,10 @@ import {
   type ReplicaPlantedBug,
   type ReplicaSettings,
 } from '#src/consensus/replica/replica.ts';
-import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
-import { createSimDisk, type SimDisk, type SimDiskMedium } from '#src/lab/sim/disk.ts';
-import { createSimLog, type SimLog } from '#src/lab/sim/log.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/sim/clock.ts';
+import { createSimDisk, type SimDisk, type SimDiskMedium } from '#src/sim/disk.ts';
+import { createSimLog, type SimLog } from '#src/sim/log.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { decodePeerFrame, encodeWireFrame } from '#src/consensus/wire/frames.ts';

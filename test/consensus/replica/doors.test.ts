@@ -8,8 +8,8 @@ import type { ProposalMessage } from '#src/consensus/replica/message-validation.
 import { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
 import { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
 import { PROPOSAL_QUEUE_CALLS_MAX } from '#src/consensus/replica/settings.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeStoreCommand, joinBatchItems } from '#src/consensus/store/codec.ts';
 import type { Transaction } from '#src/base/store/command.ts';

@@ -1,12 +1,12 @@
 import test from 'ava';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { isFault, type Fault } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { drained } from '#test/support/virtual.ts';
 import { Cluster } from './cluster.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const RUN_MS = 4000;
 const SEEDS = isLong ? [11, 12, 13, 14] : [12];
@@ -135,7 +135,7 @@ for (const seed of SEEDS) {
 
 /**
  * The number of seeds within which a planted bug must be found, which shows that the runs above can detect bugs. A
- * normal test run covers no-dedup in test/lab/sim/mutations-consensus.test.ts.
+ * normal test run covers no-dedup in test/sim/mutations-consensus.test.ts.
  */
 const MUTANT_SEEDS_MAX = 10;
 for (const mutation of isLong ? (['no-dedup', 'ack-before-sync'] as const) : []) {

@@ -5,7 +5,7 @@ import { createStore } from '#src/consensus/store/store.ts';
 import { StoreLeaseExpirer } from '#src/consensus/replica/state/state.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { LEASE_EXPIRY_CHECK_MS, LEASE_REVOKES_MAX } from '#src/consensus/replica/settings.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { Cluster } from './cluster.ts';
 import { partsOf } from './parts.ts';

@@ -5,7 +5,7 @@ import { MembershipManager } from '#src/consensus/replica/members/members.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { RaftEntry } from '#src/consensus/raft/types.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { partsOf } from './parts.ts';

@@ -3,7 +3,7 @@ import test from 'ava';
 
 import { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
 import { READ_INDEX_ROUNDS_MAX, REPLICA_RETRY_DELAY_MS } from '#src/consensus/replica/settings.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { runFor, settle } from '#test/support/virtual.ts';

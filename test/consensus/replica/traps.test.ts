@@ -3,7 +3,7 @@ import test from 'ava';
 import { validateRaftMessage } from '#src/consensus/replica/message-validation.ts';
 import { UNAPPLIED_BYTES_MAX } from '#src/consensus/replica/settings.ts';
 import { LeaderProposalBatcher } from '#src/consensus/replica/writes/leader-batch.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import type { Fault } from '#src/base/fault.ts';
 import { decodePeerFrame, encodeWireFrame } from '#src/consensus/wire/frames.ts';
 import { runFor } from '#test/support/virtual.ts';

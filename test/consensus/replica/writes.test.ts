@@ -11,8 +11,8 @@ import {
   PROPOSAL_QUEUE_CALLS_MAX,
   REPLICA_RETRY_DELAY_MS,
 } from '#src/consensus/replica/settings.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
 import type { AppliedBatchItem } from '#src/consensus/store/store.ts';

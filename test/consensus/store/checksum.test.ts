@@ -1,6 +1,6 @@
 import test from 'ava';
 import { inMemoryValueChecksum } from '#src/consensus/store/checksum.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 
 test("the store's checksum detects any flipped bit, at any length and alignment of the value", (t) => {
   const prng = createPrng(3);

@@ -9,7 +9,7 @@ import type { StoreCommand, StoreOperation, Transaction } from '#src/base/store/
 import { COMPACTION_FLOORS_MAX, kindPrefixOf } from '#src/consensus/store/floors.ts';
 import { createStore, type KeyValueStore, REVISION_JUMP_AFTER_RESTORE } from '#src/consensus/store/store.ts';
 import { drained } from '#test/support/virtual.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const put = (key: string): StoreOperation => ({ type: 'put', key, head: new Uint8Array(0), tail: new Uint8Array(0) });
 const remove = (key: string): StoreOperation => ({ type: 'delete', key });

@@ -6,7 +6,7 @@ import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import type { StoreCommand, StoreEvent } from '#src/base/store/command.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 import { drained } from '#test/support/virtual.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const RUNS = isLong ? 200 : 25;
 const KEYS = ['a', 'b', 'c', 'd', 'e'] as const;

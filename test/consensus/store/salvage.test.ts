@@ -7,7 +7,7 @@ import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { SnapshotSalvage } from '#src/consensus/store/salvage.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const BLOCK_BYTES = 4096;
 const OBJECTS = 400;

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { SLAB_BYTES } from '#src/consensus/store/slabs.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { isKeyVersionIntact } from '#src/consensus/store/version.ts';
 import { captureStoreSnapshot, StoreSnapshotReader } from '#src/consensus/store/snapshot.ts';
 import { emptyStoreState, type StoreState } from '#src/consensus/store/state.ts';

@@ -9,7 +9,7 @@ import { createLab, readAll, walOptions, type Lab } from '#test/support/wal-lab.
 import { runEvents } from '#test/support/virtual.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { openWal, type WalOptions } from '#src/consensus/wal/wal.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const callsMax = 60;
 

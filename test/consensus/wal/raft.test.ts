@@ -6,10 +6,10 @@ import test from 'ava';
 
 import { bootstrapState, Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftEntry, RaftMessage, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
-import { createSimDisk, type SimDisk, type SimDiskMedium } from '#src/lab/sim/disk.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
-import { createPrng, type Prng } from '#src/lab/sim/random.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/sim/clock.ts';
+import { createSimDisk, type SimDisk, type SimDiskMedium } from '#src/sim/disk.ts';
+import { createSimLog } from '#src/sim/log.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
 import { openWal, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
 import { readAll, walOptions } from '#test/support/wal-lab.ts';
 import { runFor } from '#test/support/virtual.ts';

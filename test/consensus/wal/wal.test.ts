@@ -16,12 +16,12 @@ import type { HardState } from '#src/consensus/raft/types.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeWalBatch, readWalRecordAt, walSegmentCrcSeed } from '#src/consensus/wal/format.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimLog } from '#src/sim/log.ts';
 import { repairSnapshotFile, verifySnapshotFile, writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import { openWal } from '#src/consensus/wal/wal.ts';
 import { createLab, type Lab, entries, metaAt, readAll, walOptions } from '#test/support/wal-lab.ts';
 import { runEvents, runFor } from '#test/support/virtual.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const hard = (commitIndex: number, currentTerm = 1): HardState => ({ currentTerm, votedFor: 'n2', commitIndex });
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -3,10 +3,10 @@
  * time.
  */
 import test, { type ExecutionContext } from 'ava';
-import { createSimWorld, type SimWorld } from '#src/lab/sim/clock.ts';
-import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createSimNetwork, type SimNetwork } from '#src/lab/sim/transport.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimWorld, type SimWorld } from '#src/sim/clock.ts';
+import { createSimCrypto } from '#src/sim/crypto.ts';
+import { createSimNetwork, type SimNetwork } from '#src/sim/transport.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { isFault } from '#src/base/fault.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { memoryLog } from '#test/support/memory-log.ts';

@@ -18,7 +18,7 @@ import {
 } from '#src/dashboard/helm/chart.ts';
 import { HELM_TEMPLATE_FUNCTIONS } from '#src/dashboard/helm/functions.ts';
 import { renderChart } from '#src/dashboard/helm/render.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { archiveOf, HELM, type ChartFiles } from '#test/support/charts.ts';
 import { needs } from '#test/support/needs.ts';
 

@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { ServiceNftTable, type ServiceNftTableChange } from '#src/drivers/dataplane/service-table.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
-import { createPrng, type Prng } from '#src/lab/sim/random.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
 
 const SEEDS = 30;
 /** One of the four endpoint addresses belongs to another machine rather than to a Pod. */

@@ -21,7 +21,7 @@ import { makeMountPoints } from '#src/drivers/volumes/mount-points.ts';
 import { findShareOnPath } from '#src/drivers/volumes/shares.ts';
 import { createSubPathMounts } from '#src/drivers/volumes/sub-path-mounts.ts';
 import { createVolumeFiles } from '#src/drivers/volumes/volumes.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimLog } from '#src/sim/log.ts';
 
 const [story = '', folder = ''] = process.argv.slice(2);
 const at = (path: string): string => join(folder, path);

@@ -17,10 +17,10 @@ import { editSigningPayload, objectRecordSigningPayload } from '#src/federation/
 import { propagatedObjectKeyOf, type StoredPropagatedObject } from '#src/federation/workloads/records.ts';
 import { ClusterSignatures } from '#src/federation/workloads/signatures.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createSimCrypto } from '#src/sim/crypto.ts';
+import { createSimLog } from '#src/sim/log.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { definitions } from '#test/scripts/federation/definitions.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';

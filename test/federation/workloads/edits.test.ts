@@ -2,7 +2,7 @@
 import test from 'ava';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { appendPropagatedEdit } from '#src/federation/workloads/edit-log.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 
 test('appendPropagatedEdit collapses repeated edits of the same field into one edit', (t) => {
   let edits: object[] = [{ spec: { paused: true } }];

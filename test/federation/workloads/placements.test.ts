@@ -12,7 +12,7 @@ import type {
   PropagatedObjectRecord,
 } from '#src/federation/workloads/records.ts';
 import { replicasKeptInCluster } from '#src/federation/workloads/replicas.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { member } from '../placement/members.ts';
 
 const NAMES = ['a', 'b', 'c', 'd'];

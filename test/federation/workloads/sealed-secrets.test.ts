@@ -9,8 +9,8 @@ import {
   type SecretEncryptionKey,
   SecretRecordCipher,
 } from '#src/federation/workloads/sealed-secrets.ts';
-import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimCrypto } from '#src/sim/crypto.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import {
   clusters,
   createPolicy,

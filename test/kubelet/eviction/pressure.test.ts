@@ -10,7 +10,7 @@ import { createEngineImagePathCache } from '#src/host/image-directory.ts';
 import { measurePodConsumption } from '#src/kubelet/eviction/consumption.ts';
 import type { NodeEvictionProposal } from '#src/kubelet/eviction/local-nodes.ts';
 import { detectResourcePressure, evictionOrder, needsImageCleanup } from '#src/kubelet/eviction/pressure.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { app, bench, condition, type Bench } from '#test/kubelet/bench.ts';
 

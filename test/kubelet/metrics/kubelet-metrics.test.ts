@@ -15,7 +15,7 @@ import type { Volumes } from '#src/base/ports/volumes.ts';
 import { renderKubeletMetrics } from '#src/kubelet/metrics/node-text.ts';
 import { toKubeletConfiguration } from '#src/kubelet/serving.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 
 const pod: Pod = {
   metadata: { name: 'web-1', namespace: 'shop', uid: 'u1', creationTimestamp: '1970-01-01T00:00:00Z' },

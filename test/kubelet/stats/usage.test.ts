@@ -9,10 +9,10 @@ import {
   type NodeCpuAndMemoryUsage,
 } from '#src/kubelet/stats/usage.ts';
 import type { SandboxSpec } from '#src/base/ports/runtime.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
-import { createSimRuntimeHost, exitSimContainer } from '#src/lab/sim/runtime-host.ts';
-import { createSimRuntime } from '#src/lab/sim/runtime.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createSimLog } from '#src/sim/log.ts';
+import { createSimRuntimeHost, exitSimContainer } from '#src/sim/runtime-host.ts';
+import { createSimRuntime } from '#src/sim/runtime.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 
 async function bench(own?: () => NodeCpuAndMemoryUsage) {

@@ -8,10 +8,10 @@ import type { PodReferenceLookup } from '#src/kubelet/spec/environment.ts';
 import { createPodTokens } from '#src/kubelet/volumes/tokens.ts';
 import { mountVolumes, type VolumeSources } from '#src/kubelet/volumes/volumes.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
-import { createSimRuntimeHost } from '#src/lab/sim/runtime-host.ts';
-import { createSimVolumes } from '#src/lab/sim/volumes.ts';
+import { createSimRuntimeHost } from '#src/sim/runtime-host.ts';
+import { createSimVolumes } from '#src/sim/volumes.ts';
 import type { TokenRequestObject } from '#src/server/registry/tokens/token-request.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 
 const POD: Pod = {

@@ -4,7 +4,7 @@
  * Read next: ../README.md, sequence.ts, subjects.ts.
  */
 import { parseArgs } from 'node:util';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { bothServers, finder } from '../findings.ts';
 import { get, post } from '../requests/case.ts';
 import { DEFINITIONS } from '../requests/objects.ts';

@@ -1,6 +1,6 @@
 /** Tests of the sequence generator and the shrinker, without a server. */
 import test from 'ava';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { generate, shrink, type Write } from './sequence.ts';
 import { BUILT_IN } from './subjects.ts';
 

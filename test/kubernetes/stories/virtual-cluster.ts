@@ -2,7 +2,7 @@
 import { createControllers } from '#actors/controllers/controllers.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
 import { pause } from '#src/base/loop.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import { tokenKeys } from '#test/support/token-keys.ts';
 import type { Connection } from '../connection.ts';

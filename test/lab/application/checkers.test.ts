@@ -9,7 +9,7 @@ import {
   type HistoryOperation,
   type RegisterInput,
   registerModel,
-} from '#src/lab/sim/linearizability.ts';
+} from '#src/sim/linearizability.ts';
 import { randomRegisterHistory } from '#test/support/register-histories.ts';
 
 const attempt = (atMs: number, latencyMs: number, isOk = true) => ({ client: 1, atMs, latencyMs, isOk, summary: '' });

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { loadControllerExperiment } from '#src/cli/lab/controllers.ts';
 import { labCommand } from '#src/cli/lab/lab.ts';
-import { isLong } from '#test/lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kt-controllers-'));
 test.after.always(() => rmSync(folder, { recursive: true, force: true }));

@@ -14,9 +14,14 @@ import type { ControllerFaultKind } from '#src/lab/controllers/experiment.ts';
 import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
 import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
 import { describeDifference, describeUnexpectedVerdict } from '#src/lab/controllers/text.ts';
-import { createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
-import { builtIns, type ControllerModule, ownController, type Program } from '#src/lab/sim/controllers/programs.ts';
-import { isLong } from '#test/lab/sim/seeds.ts';
+import { createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
+import {
+  builtIns,
+  type ControllerModule,
+  ownController,
+  type Program,
+} from '#src/lab/controllers/simulated/programs.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const experimentOf = (name: string) =>
   loadControllerExperiment(

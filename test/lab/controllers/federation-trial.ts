@@ -17,12 +17,13 @@ import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
 import { CONTROLLER_FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
 import type { ControllerScenario, DifferenceFilter } from '#src/lab/controllers/run.ts';
 import type { ControllerRequestGate } from '#src/lab/controllers/stage.ts';
-import { API_ONLY_CLUSTER_ADMIN, ApiOnlyCluster } from '#src/lab/sim/controllers/bare-cluster.ts';
-import { type ControllerSimContext, createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
-import type { Process } from '#src/lab/sim/controllers/programs.ts';
-import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
-import { CommittedLog } from '#src/lab/sim/search/federation/log.ts';
+import { API_ONLY_CLUSTER_ADMIN } from '#src/sim/admin.ts';
+import { ApiOnlyCluster } from '#src/lab/controllers/simulated/bare-cluster.ts';
+import { type ControllerSimContext, createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
+import type { Process } from '#src/lab/controllers/simulated/programs.ts';
+import { createSimCrypto } from '#src/sim/crypto.ts';
+import { createPrng } from '#src/sim/random.ts';
+import { CommittedLog } from '#src/search/federation/log.ts';
 import type { Choice } from './built-in-trials.ts';
 
 /** The two clusters. The first owns the objects and leads the federation. */

@@ -15,9 +15,9 @@ import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import { type ControllerVerdict, runControllerTrial } from '#src/lab/controllers/controllers.ts';
 import { FakeNodes } from '#src/lab/controllers/pretended-nodes.ts';
 import type { ClusterInvariant, ControllerScenario, DifferenceFilter } from '#src/lab/controllers/run.ts';
-import { API_ONLY_CLUSTER_ADMIN } from '#src/lab/sim/controllers/bare-cluster.ts';
-import { type ControllerSimContext, createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
-import { BUILT_INS, type Program } from '#src/lab/sim/controllers/programs.ts';
+import { API_ONLY_CLUSTER_ADMIN } from '#src/sim/admin.ts';
+import { type ControllerSimContext, createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
+import { BUILT_INS, type Program } from '#src/lab/controllers/simulated/programs.ts';
 import {
   type Backup,
   claimText,

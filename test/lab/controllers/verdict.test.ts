@@ -14,8 +14,8 @@ import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
 import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
 import { formatInconclusiveReasons, summarizeControllerVerdict } from '#src/lab/controllers/text.ts';
 import { type ControllerVerdict, decideControllerOutcome } from '#src/lab/controllers/verdict.ts';
-import { createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
-import { ownController } from '#src/lab/sim/controllers/programs.ts';
+import { createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
+import { ownController } from '#src/lab/controllers/simulated/programs.ts';
 
 const experiment = loadControllerExperiment(new URL('../../fixtures/one-order.yaml', import.meta.url).pathname);
 const variant = experiment.variants[0]!;

@@ -1,5 +1,5 @@
 /** Cores and rules that show whether an experiment's conditions reach code of the user. */
-import type { Core, Letter, Start } from '#src/lab/sim/cores/core.ts';
+import type { Core, Letter, Start } from '#src/sim/cores/core.ts';
 import createPaxos from '../../../cluster-config/experiments/cores/paxos.ts';
 
 const JUMP_MS = 30 * 60_000;

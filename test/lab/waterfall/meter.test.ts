@@ -1,6 +1,6 @@
 /** Tests of the waterfall's evaluation, on records that are written out, for cases that a run meets only by chance. */
 import test from 'ava';
-import { RECORDED_STEPS_MAX, type WaterfallMeasures, WaterfallMeter } from '#src/lab/sim/lab/waterfall-meter.ts';
+import { RECORDED_STEPS_MAX, type WaterfallMeasures, WaterfallMeter } from '#src/lab/simulated/waterfall-meter.ts';
 import type { RecordedCall, RecordedStep, StepTime } from '#src/base/recorded-steps.ts';
 
 const at = (atMs: number, busyMs = 0): StepTime => ({ atMs, order: 0, busyMs });

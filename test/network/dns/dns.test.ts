@@ -6,11 +6,11 @@ import { decode, encode, type RecordType } from 'dns-packet';
 import test from 'ava';
 
 import type { Datagrams } from '#src/base/ports/datagrams.ts';
-import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/datagrams.ts';
+import { createSimDatagramNet, createSimDatagrams } from '#src/sim/datagrams.ts';
 import { type ClusterDns, createClusterDns } from '#src/network/dns/dns.ts';
 import { createServerCache } from '#src/client/cache.ts';
 import { createDnsService } from '#src/server/registry/first-objects.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 import { settle } from '#test/support/virtual.ts';

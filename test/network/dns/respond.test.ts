@@ -5,12 +5,12 @@
 import { decode, encode, type Answer, type DecodedPacket, type RecordType } from 'dns-packet';
 import test from 'ava';
 
-import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/datagrams.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimDatagramNet, createSimDatagrams } from '#src/sim/datagrams.ts';
+import { createSimLog } from '#src/sim/log.ts';
 import { createDnsForwarder } from '#src/network/dns/forward.ts';
 import { createDnsResponder, type DnsResponder, type HostDnsConfig } from '#src/network/dns/respond.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { pod, service, slice, viewFrom } from './objects.ts';
 

@@ -6,7 +6,7 @@ import type { Ingress } from '#src/api/objects/networking.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import type { Gateway, HttpRoute } from '#src/network/ingress/gateway/objects.ts';
 import { brief, gatewayLab, GATEWAYS, NODES, ref, ROUTES, SERVICES } from '#test/support/gateway-lab.ts';
 

@@ -22,7 +22,7 @@ import type { ToApiWorker } from '#src/node/api-workers/worker.ts';
 import type { ServerContext } from '#src/node/shared-parts.ts';
 import { createMetrics } from '#src/base/metrics.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimLog } from '#src/sim/log.ts';
 
 const ALL = { from: '', to: '\uffff', limit: 0, bytesMax: Infinity };
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

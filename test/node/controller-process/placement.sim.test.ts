@@ -6,7 +6,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
-import type { SimNodeProcess } from '#src/lab/sim/node.ts';
+import type { SimNodeProcess } from '#src/sim/node.ts';
 import type { ControllerProcessMode } from '#src/node/settings/config.ts';
 import { CONTROLLER_MISSED_REPORTS_MAX, CONTROLLER_PROCESS_RETRY_MS } from '#src/node/controller-process/link.ts';
 import {

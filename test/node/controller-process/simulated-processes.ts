@@ -3,8 +3,8 @@
  * with a delay.
  */
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
-import type { SimNodeClock, SimWorld } from '#src/lab/sim/clock.ts';
-import type { SimClusterOptions } from '#src/lab/sim/cluster.ts';
+import type { SimNodeClock, SimWorld } from '#src/sim/clock.ts';
+import type { SimClusterOptions } from '#src/sim/cluster.ts';
 import type { ToControllerProcess } from '#src/node/controller-process/messages.ts';
 import { createControllerProcess } from '#src/node/controller-process/process.ts';
 

@@ -8,8 +8,8 @@ import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS_RESOURCE } from '#src/client/event-recorder.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { reportFederationStaleness } from '#src/node/federation/federation-age.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { explainWhyWaiting } from '#src/node/health/why/why.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
+import { explainWhyWaiting } from '#src/health/why/why.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE } from '#test/federation/workloads/clusters.ts';
 
 const BINDINGS = { group: 'work.karmada.io', version: 'v1alpha2', resource: 'resourcebindings' };

@@ -1,10 +1,10 @@
 import test from 'ava';
 import type { Endpoints } from '#src/api/objects/service.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimLog } from '#src/sim/log.ts';
 import { createApiEndpointsReconciler } from '#src/node/leader/api-endpoints.ts';
 import type { Client } from '#src/client/client.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { simApiPort } from '#src/lab/sim/node.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { simApiPort } from '#src/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { drained, settle } from '#test/support/virtual.ts';

@@ -1,7 +1,7 @@
 /** Cuts the power of a cluster's first node after each log entry of its first start. */
 import test from 'ava';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
-import { createSimCluster, type SimCluster } from '#src/lab/sim/cluster.ts';
+import { createSimCluster, type SimCluster } from '#src/sim/cluster.ts';
 
 const START_MS_MAX = 30_000;
 /** Simulated nodes have no default manifests, and so would never write the record of them. */

@@ -7,7 +7,7 @@ import { VOLUME_SNAPSHOT_API_GROUP, VOLUME_SNAPSHOT_CLASSES, VOLUME_SNAPSHOTS } 
 import { createServerCache } from '#src/client/cache.ts';
 import { CLUSTER_SETTINGS_NAME, CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { readManifests } from '#src/host/manifests.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { watchOmittedBuiltInCrds } from '#src/node/leader/omitted-definitions.ts';
 import { applyDefaultManifests } from '#src/server/registry/default-objects.ts';
 import { controlPlane } from '#test/support/control-plane.ts';

@@ -3,7 +3,7 @@ import test from 'ava';
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODE_UNREACHABLE_CONDITION } from '#src/network/node-facts.ts';
-import { simApiPort } from '#src/lab/sim/node.ts';
+import { simApiPort } from '#src/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 

@@ -4,7 +4,7 @@ import type { NodeKeys, StoredNodeIdentity } from '#src/cluster/identity.ts';
 import type { JoinResponse } from '#src/cluster/join.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { CertificatesView } from '#src/cluster/rotator.ts';
-import { describeSimCertificate } from '#src/lab/sim/crypto.ts';
+import { describeSimCertificate } from '#src/sim/crypto.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { HttpClientIdentity } from '#src/base/ports/http.ts';
 import { createMetrics } from '#src/base/metrics.ts';
 import { readDiskTextFile } from '#src/cluster/identity.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { createLogRoutes } from '#src/node/routes/log-routes.ts';
 import { createMetricsRoutes } from '#src/node/routes/metrics-routes.ts';
 import { AUDIT_LOG_DEFAULTS } from '#src/server/apiserver/audit/log-file.ts';

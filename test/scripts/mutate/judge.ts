@@ -95,7 +95,7 @@ export class Execution {
     if (known !== undefined) return known;
     const covers = filesIn(FOLDERS).filter((file) => worldsOf(file).includes(world));
     const hash = createHash('sha256').update(JSON.stringify(this.#effort));
-    for (const file of [...covers, ...filesIn(['src/lab/sim'])]) hash.update(sourceOf(file));
+    for (const file of [...covers, ...filesIn(['src/sim', 'src/search'])]) hash.update(sourceOf(file));
     const path = join(CACHE, `${world.replace('/', '-')}-${hash.digest('hex').slice(0, 12)}.executed.json`);
     if (!existsSync(path)) {
       console.error(`measuring what the world ${world} executes in ${this.#effort.seconds} s`);

@@ -9,7 +9,7 @@ import { enableCompileCache } from 'node:module';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import type { GuaranteeViolation, SimCounterexample } from '#src/lab/sim/search/world.ts';
+import type { GuaranteeViolation, SimCounterexample } from '#src/search/world.ts';
 import type { Mistake } from './mistakes.ts';
 import { plantMistake } from './plant.ts';
 import { ROOT } from './scope.ts';
@@ -44,8 +44,8 @@ if (job.mistake !== undefined) plantMistake(job.mistake);
 const profiler = job.covers && (await startCoverage());
 const { loadSimWorld } = await import('#src/cli/sim/worlds.ts');
 const { sendWatchdogHeartbeat, runWithWatchdog } = await import('#src/cli/sim/watchdog.ts');
-const { searchSimWorldsByCoverage } = await import('#src/lab/sim/search/search.ts');
-const { replaySimCase } = await import('#src/lab/sim/search/finding.ts');
+const { searchSimWorldsByCoverage } = await import('#src/search/search.ts');
+const { replaySimCase } = await import('#src/search/finding.ts');
 
 const result = await runWithWatchdog(
   [job.mistake?.file ?? 'the sources'],

@@ -6,7 +6,7 @@ import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { listReadableNamespaces } from '#src/dashboard/find.ts';
 import { createListPermissionCheckWithWebhook } from '#src/dashboard/listing.ts';
 import { createUserScopedLister } from '#src/dashboard/lists.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import type { RegistryConfig } from '#src/server/registry/registry.ts';
 import { send, type FakeAnswer, type FakeRequest } from '#test/support/fake-exchange.ts';

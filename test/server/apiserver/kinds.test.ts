@@ -13,7 +13,7 @@ import { apiFixture } from '#test/support/api-fixture.ts';
 import { send, type FakeAnswer, type FakeRequest } from '#test/support/fake-exchange.ts';
 import { arbitraryObject } from '../../api/arbitrary-object.ts';
 import { encodeProtobuf } from '../../api/protobuf-encoder.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 type Json = Record<string, unknown>;
 const VERSION = {

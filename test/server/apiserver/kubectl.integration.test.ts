@@ -8,7 +8,7 @@ import { encodeLengthPrefixedFrame } from '#src/base/length-frames.ts';
 import { startKubectlServer } from '#test/support/kubectl-server.ts';
 import { kubectls } from '#test/support/kubectls.ts';
 import { needs } from '#test/support/needs.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 /** A fake kubelet. Its exec echoes the command or acts as a shell that exits with 3, and its log has one line. */
 const kubelet = {

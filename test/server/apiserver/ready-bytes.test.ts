@@ -20,7 +20,7 @@ import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 import { arbitraryObject } from '../../api/arbitrary-object.ts';
 import { equal } from '#test/support/equal.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 type Json = Record<string, unknown>;
 

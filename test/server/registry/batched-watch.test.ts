@@ -1,5 +1,5 @@
 import test from 'ava';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { batchedWatch, WATCH_BATCH_MS, WATCH_STREAM_DELIVERIES } from '#src/server/registry/batched-watch.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
 import { pause } from '#src/base/loop.ts';

@@ -15,7 +15,7 @@ import { withRestoreValidation } from '#src/backups/restore/restore-executor.ts'
 import { errorMessageOf } from '#src/base/fault.ts';
 import { share, wrongValues } from '#test/kubernetes/requests/fields.ts';
 import { definition, KINDS, version } from '#test/kubernetes/requests/objects.ts';
-import { isLong } from '#test/lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';

@@ -6,7 +6,7 @@ import { parseYamlBody } from '#src/server/apiserver/body.ts';
 import { createServerCache } from '#src/client/cache.ts';
 import { CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { followClusterForTelemetry } from '#src/telemetry/cluster/follow.ts';
 import type { TelemetryClusterView } from '#src/telemetry/cluster/watch.ts';

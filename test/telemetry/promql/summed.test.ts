@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { evaluatePromql, PROMQL_QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
 import { STALE_MARKER, type MetricSample, type SeriesSource } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';

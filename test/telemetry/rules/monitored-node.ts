@@ -14,7 +14,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { collectKubeletGauges } from '#src/kubelet/metrics/node-text.ts';
 import { createCertificateMetricsWriter } from '#src/network/ingress/certificate-expiry.ts';
 import { exportCertificateMetrics } from '#src/node/credentials/certificate-metrics.ts';
-import { exportNodeMetrics } from '#src/node/health/metrics.ts';
+import { exportNodeMetrics } from '#src/health/metrics.ts';
 import { createVolumeBackupGauges } from '#src/backups/gauges.ts';
 import { LAST_BACKUP_TIME_GAUGE, NEXT_BACKUP_TIME_GAUGE } from '#src/node/recovery/backups.ts';
 import { exportMissingCopiesMetric } from '#src/node/storage/copy-summaries.ts';

@@ -10,7 +10,7 @@ import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import { createSeriesRequestHandlers } from '#src/telemetry/api/peer-handlers.ts';
 import { createClusterSeriesSource } from '#src/telemetry/api/all-nodes-source.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { evaluatePromql, PROMQL_QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
 import { STALE_MARKER, type MetricSample, type SeriesSource } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';

@@ -1,15 +1,15 @@
 /** Tests what backups need from the real volume process, on simulated machines: one moment, and differences that are right. */
 import test from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
-import { createSimClaim } from '#src/lab/sim/volumes/process/actions.ts';
-import { settleAndCheckVolumes, simCopyFolderPath } from '#src/lab/sim/volumes/process/checks.ts';
-import type { SimVolumeClaim, VolumeProcessSim } from '#src/lab/sim/volumes/process/claim.ts';
-import { VolumeProcessCluster } from '#src/lab/sim/volumes/process/cluster.ts';
-import { cutSimNodePower } from '#src/lab/sim/volumes/process/faults.ts';
-import { SIM_DISK_PAGE_BYTES } from '#src/lab/sim/volumes/process/files.ts';
-import { buildNumberedPages, writeIdOfPageBytes } from '#src/lab/sim/volumes/process/ledger.ts';
-import type { SimVolumeMachine } from '#src/lab/sim/volumes/process/node.ts';
-import { moveSimPodTo } from '#src/lab/sim/volumes/process/story-steps.ts';
+import { createSimClaim } from '#src/search/volumes/process/actions.ts';
+import { settleAndCheckVolumes, simCopyFolderPath } from '#src/search/volumes/process/checks.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from '#src/search/volumes/process/claim.ts';
+import { VolumeProcessCluster } from '#src/search/volumes/process/cluster.ts';
+import { cutSimNodePower } from '#src/search/volumes/process/faults.ts';
+import { SIM_DISK_PAGE_BYTES } from '#src/search/volumes/process/files.ts';
+import { buildNumberedPages, writeIdOfPageBytes } from '#src/search/volumes/process/ledger.ts';
+import type { SimVolumeMachine } from '#src/search/volumes/process/node.ts';
+import { moveSimPodTo } from '#src/search/volumes/process/story-steps.ts';
 import { ServedVolume } from '#src/volumes/process/served-volume.ts';
 
 /** A page that the simulated Pods leave alone. */

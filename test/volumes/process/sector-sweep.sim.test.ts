@@ -4,12 +4,12 @@
  */
 import test from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
-import { createSimClaim } from '#src/lab/sim/volumes/process/actions.ts';
-import { settleAndCheckVolumes } from '#src/lab/sim/volumes/process/checks.ts';
-import type { SimVolumeClaim, VolumeProcessSim } from '#src/lab/sim/volumes/process/claim.ts';
-import { VolumeProcessCluster } from '#src/lab/sim/volumes/process/cluster.ts';
-import type { SimVolumeMachine } from '#src/lab/sim/volumes/process/node.ts';
-import { PAGES_PER_REGION } from '#src/lab/sim/volumes/process/pod.ts';
+import { createSimClaim } from '#src/search/volumes/process/actions.ts';
+import { settleAndCheckVolumes } from '#src/search/volumes/process/checks.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from '#src/search/volumes/process/claim.ts';
+import { VolumeProcessCluster } from '#src/search/volumes/process/cluster.ts';
+import type { SimVolumeMachine } from '#src/search/volumes/process/node.ts';
+import { PAGES_PER_REGION } from '#src/search/volumes/process/pod.ts';
 import {
   checkCopyRebuilt,
   type CopyFileDamage,
@@ -17,10 +17,10 @@ import {
   furnishSimCopy,
   listCopyFileDamage,
   lostPagesOf,
-} from '#src/lab/sim/volumes/process/sector-stories.ts';
-import { readAndCheckVolumeSnapshot } from '#src/lab/sim/volumes/process/snapshots.ts';
-import { holdersOf, moveSimPodTo, NOTICED_MS } from '#src/lab/sim/volumes/process/story-steps.ts';
-import { isLong } from '#test/lab/sim/seeds.ts';
+} from '#src/search/volumes/process/sector-stories.ts';
+import { readAndCheckVolumeSnapshot } from '#src/search/volumes/process/snapshots.ts';
+import { holdersOf, moveSimPodTo, NOTICED_MS } from '#src/search/volumes/process/story-steps.ts';
+import { isLong } from '#test/sim/seeds.ts';
 
 const SECTORS_PER_PAGE = 8;
 

@@ -9,28 +9,28 @@ import {
   deleteSimClaim,
   takeSimClaimSnapshot,
   VOLUME_ACTION_HANDLERS,
-} from '#src/lab/sim/volumes/process/actions.ts';
-import { expectRejection } from '#src/lab/sim/volumes/process/bad-requests.ts';
+} from '#src/search/volumes/process/actions.ts';
+import { expectRejection } from '#src/search/volumes/process/bad-requests.ts';
 import {
   settleAndCheckVolumes,
   simCopyFolderPath,
   waitUntilSimConditionsMet,
-} from '#src/lab/sim/volumes/process/checks.ts';
-import type { SimVolumeClaim, VolumeProcessSim } from '#src/lab/sim/volumes/process/claim.ts';
-import { VolumeProcessCluster } from '#src/lab/sim/volumes/process/cluster.ts';
-import { SIM_DISK_PAGE_BYTES } from '#src/lab/sim/volumes/process/files.ts';
-import { buildNumberedPages, writeIdOfPageBytes } from '#src/lab/sim/volumes/process/ledger.ts';
-import type { SimVolumeMachine } from '#src/lab/sim/volumes/process/node.ts';
-import { bytesPerMsOf } from '#src/lab/sim/volumes/process/network.ts';
-import { PAGES_PER_REGION } from '#src/lab/sim/volumes/process/pod.ts';
-import type { VolumeProcessSimSetup } from '#src/lab/sim/volumes/process/setup.ts';
+} from '#src/search/volumes/process/checks.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from '#src/search/volumes/process/claim.ts';
+import { VolumeProcessCluster } from '#src/search/volumes/process/cluster.ts';
+import { SIM_DISK_PAGE_BYTES } from '#src/search/volumes/process/files.ts';
+import { buildNumberedPages, writeIdOfPageBytes } from '#src/search/volumes/process/ledger.ts';
+import type { SimVolumeMachine } from '#src/search/volumes/process/node.ts';
+import { bytesPerMsOf } from '#src/search/volumes/process/network.ts';
+import { PAGES_PER_REGION } from '#src/search/volumes/process/pod.ts';
+import type { VolumeProcessSimSetup } from '#src/search/volumes/process/setup.ts';
 import {
   runUnreadableCopyScenario,
   runVolumeScenario,
   discardQuarantinedVolumeCopies,
-} from '#src/lab/sim/volumes/process/stories.ts';
-import { moveSimPodTo } from '#src/lab/sim/volumes/process/story-steps.ts';
-import { crashWhileBusy } from '#src/lab/sim/volumes/process/timed-stories.ts';
+} from '#src/search/volumes/process/stories.ts';
+import { moveSimPodTo } from '#src/search/volumes/process/story-steps.ts';
+import { crashWhileBusy } from '#src/search/volumes/process/timed-stories.ts';
 
 const SETUP: VolumeProcessSimSetup = {
   kind: 'process',

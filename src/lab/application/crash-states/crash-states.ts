@@ -6,7 +6,7 @@
  */
 import type { JournalCommits } from '#src/base/crash-states.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import type { ApplicationExperiment } from '../experiment.ts';
 import { counted } from '../findings.ts';
 import { RUN_END_CODES, runEndFault } from '../run-control.ts';

@@ -5,7 +5,7 @@
  * may have been stored, each as a whole. Nothing else happens: reordering across a flush would blame an application that
  * has synced correctly.
  */
-import type { Prng } from '#src/lab/sim/random.ts';
+import type { Prng } from '#src/sim/random.ts';
 import { fingerprintOfFiles, shapeOfFiles } from './files.ts';
 import type { BlockStore, BlockWrite, CrashRecord, Cut, DiskImage } from './record.ts';
 import { drawSubsets, listAllSubsets } from './subsets.ts';

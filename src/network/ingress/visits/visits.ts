@@ -3,7 +3,7 @@
  * browser would, and the judge of health reads the results beside what visitors got.
  * Owns: the annotations, and the form in which a visit crosses processes and nodes. Pure.
  * Read next: plan.ts (what is visited), schedule.ts (when), browse.ts (how), ../process/visit-requests.ts (the way into
- * the proxy), ../../../node/health/why/site-visits.ts (what follows from the results).
+ * the proxy), health/why/site-visits.ts (what follows from the results).
  */
 import {
   boundedStringCheck,

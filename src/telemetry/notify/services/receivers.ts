@@ -1,6 +1,6 @@
 /**
  * The receivers and silences that `kontiki notify` sets. A receiver's URL holds its token, so no message shows it. Pure.
- * Read next: deliver.ts (how each service is called), ../../../node/health/notifications/notifications.ts.
+ * Read next: deliver.ts (how each service is called), health/notifications/notifications.ts.
  */
 import {
   booleanValidator,

@@ -1,6 +1,6 @@
 /** Provokes the failures of the port Dataplane. */
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
-import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
+import { createSimDataplane, createSimDataplaneHost } from '#src/sim/dataplane.ts';
 import type { PortFailures, Provoke } from '../contracts/failures.ts';
 
 /** The failures of the real data plane drivers, as `operation CODE`. */

@@ -1,11 +1,11 @@
 /** Provokes the failures of the ports Runtime, Volumes and Prober. */
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { createProber } from '#src/drivers/probes/probes.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createSimProber } from '#src/lab/sim/prober.ts';
-import { createSimRuntimeHost, type SimContainerProgram, type SimRuntimeHost } from '#src/lab/sim/runtime-host.ts';
-import { createSimRuntime } from '#src/lab/sim/runtime.ts';
-import { createSimVolumes } from '#src/lab/sim/volumes.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createSimProber } from '#src/sim/prober.ts';
+import { createSimRuntimeHost, type SimContainerProgram, type SimRuntimeHost } from '#src/sim/runtime-host.ts';
+import { createSimRuntime } from '#src/sim/runtime.ts';
+import { createSimVolumes } from '#src/sim/volumes.ts';
 import { settle } from '#test/support/virtual.ts';
 import type { PortFailures, Proof, Provoke } from '../contracts/failures.ts';
 import { HOST, PATIENCE_MS } from './machines.ts';

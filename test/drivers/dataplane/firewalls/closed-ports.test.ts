@@ -8,7 +8,7 @@ import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { ServedPort } from '#src/base/ports/dataplane.ts';
 import { type FirewallVerdict, judgeFirewalls } from '#src/drivers/dataplane/firewall.ts';
-import { listServedPorts } from '#src/node/health/firewall-probe.ts';
+import { listServedPorts } from '#src/node/network/firewall-probe.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
 
 const recorded = (name: string): string => readFileSync(new URL(name, import.meta.url), 'utf8');

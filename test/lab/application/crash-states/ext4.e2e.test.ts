@@ -15,11 +15,11 @@ import type { DiskFile } from '#src/lab/application/crash-states/ext4.ts';
 import { fingerprintOfFiles, listDiskFiles } from '#src/lab/application/crash-states/files.ts';
 import { CrashRecord, ZERO_BLOCK } from '#src/lab/application/crash-states/record.ts';
 import { cutsToCompare, findCrashStates, spreadSample } from '#src/lab/application/crash-states/states.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import { DivertedDisks } from '#src/volumes/process/crash-states/diverted-disks.ts';
 import { attach, cleanUp, format, missingHere, mountDevice, mountFuse } from '#src/volumes/process/device.ts';
 import { FuseFile, type FuseFileRequestHandler, openFuse } from '#src/volumes/process/fuse.ts';
-import { isLong } from '#test/lab/sim/seeds.ts';
+import { isLong } from '#test/sim/seeds.ts';
 import { needs } from '#test/support/needs.ts';
 
 const BYTES = 32 * 1024 * 1024;

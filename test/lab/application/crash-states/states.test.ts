@@ -3,7 +3,7 @@ import test from 'ava';
 import { BlockFile } from '#src/cli/lab/application/crash-states/block-file.ts';
 import { CrashRecord, type DiskImage } from '#src/lab/application/crash-states/record.ts';
 import { findCrashStates, sampleCrashStates } from '#src/lab/application/crash-states/states.ts';
-import { createPrng } from '#src/lab/sim/random.ts';
+import { createPrng } from '#src/sim/random.ts';
 import fc, { describeFailure, runs } from '#test/support/fast-check.ts';
 
 type Step = { type: 'write'; disk: number; block: number } | { type: 'flush'; disk: number } | { type: 'acknowledged' };

@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import { PROTECTED_RIVAL } from '#src/network/ingress/route.ts';
 import { buildRoutingTable } from '#src/network/ingress/table.ts';
-import { explainIngressFlaw } from '#src/node/health/why/ingress-flaws.ts';
+import { explainIngressFlaw } from '#src/health/why/ingress-flaws.ts';
 import { factsOf, service } from '#test/support/gateways.ts';
 import { ingressAt } from '#test/support/ingress-objects.ts';
 

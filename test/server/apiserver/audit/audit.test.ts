@@ -1,13 +1,13 @@
 import test from 'ava';
 import { parseExactJson } from '#src/base/exact-integers.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimLog } from '#src/sim/log.ts';
 import { AUDIT_BODY_BYTES_MAX } from '#src/server/apiserver/audit/audit.ts';
 import { AUDIT_BUFFER_BYTES_MAX, AUDIT_FLUSH_MS, createAuditLog } from '#src/server/apiserver/audit/log-file.ts';
 import { evaluateAuditPolicy, parseAuditPolicy, type AuditLevel } from '#src/server/apiserver/audit/policy.ts';
 import { requestInfoOf } from '#src/server/apiserver/request-info.ts';
-import { createSimDisk } from '#src/lab/sim/disk.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimDisk } from '#src/sim/disk.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import type { FakeRequest } from '#test/support/fake-exchange.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';

@@ -24,7 +24,7 @@ import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectStoreKey } from '#src/server/registry/keys.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import type { Identity } from '#src/client/client.ts';
-import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/sim/clock.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import { runFor } from '#test/support/virtual.ts';
 

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { pause } from '#src/base/loop.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { FAIRNESS_QUEUE_WAIT_MS_MAX } from '#src/server/apiserver/fairness/fairness.ts';
 import {
   LARGE_WRITE_TOTAL_BYTES_MAX,

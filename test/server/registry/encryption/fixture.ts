@@ -4,7 +4,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimLog } from '#src/sim/log.ts';
 import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import {
@@ -12,9 +12,9 @@ import {
   type EncryptionAtRest,
   type EncryptionAtRestOptions,
 } from '#src/server/registry/encryption/encryption.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { createSimCrypto } from '#src/sim/crypto.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
 import { memoryReplica, type MemoryReplica } from '#test/support/memory-replica.ts';
 import { runFor, settle } from '#test/support/virtual.ts';

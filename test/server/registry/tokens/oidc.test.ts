@@ -2,7 +2,7 @@
 import { constants, createPublicKey, generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
 import { createJwtSignatureVerifier } from '#src/drivers/crypto/web-keys.ts';
-import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimLog } from '#src/sim/log.ts';
 import {
   createOidcIssuerKeys,
   ISSUER_FETCH_INTERVAL_MS,
@@ -10,7 +10,7 @@ import {
 } from '#src/server/registry/tokens/issuer-keys.ts';
 import { createOidcAuthenticator } from '#src/server/registry/tokens/oidc.ts';
 import type { TokenAuthResult } from '#src/server/registry/tokens/tokens.ts';
-import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
 import { loopback, type Loopback } from '#test/support/loopback.ts';
 import { runFor } from '#test/support/virtual.ts';
 import type { OidcSettings } from '#src/server/registry/config.ts';

@@ -1,0 +1,167 @@
+/**
+ * Sends the requests of an experiment through the API of complete nodes, simulated or real. Each request is sent at its
+ * planned time, or by a client that waits for its answers, to one node after another until one responds. The responses are checked like any other history in the
+ * simulator.
+ */
+import { createWaitingClients, generateLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
+import type { ExperimentWorld } from '#src/lab/experiment.ts';
+import {
+  checkClientHistory,
+  type FinalNodeState,
+  type ReadOperation,
+  type SimViolation,
+  type WriteOperation,
+} from '#src/sim/history.ts';
+import { RequestLog } from '#src/lab/request-log.ts';
+import type { ExperimentApi } from './experiment-api.ts';
+import type { TimelineRequest } from '#src/lab/timeline-data.ts';
+
+const path = '/api/v1/namespaces/default/configmaps';
+const retryMs = 50;
+/** The time after which a client stops retrying a request. */
+const giveUpMs = 10_000;
+
+type Request = Omit<LoadRequest, 'atMs'>;
+
+interface Stored {
+  metadata: { name: string; resourceVersion: string };
+  data?: { token?: string };
+}
+
+export class ApiLoadGenerator {
+  readonly log: RequestLog;
+  readonly #world: ExperimentWorld;
+  readonly #writes: WriteOperation[] = [];
+  readonly #reads: ReadOperation[] = [];
+  #open = 0;
+  readonly #host: ExperimentApi;
+  /** The prefix of all names that this run writes, because objects of earlier runs may remain. */
+  readonly #prefix: string;
+  /** Acknowledged writes, the newest last. */
+  readonly #known: { key: string; revision: number }[] = [];
+
+  constructor(host: ExperimentApi, world: ExperimentWorld, prefix: string) {
+    this.log = new RequestLog(world);
+    this.#world = world;
+    this.#host = host;
+    this.#prefix = prefix;
+  }
+
+  /** Sends the load and resolves at the end of the measured period. Pending requests continue. */
+  async play(seed: number): Promise<void> {
+    const world = this.#world;
+    const host = this.#host;
+    const startedMs = host.nowMs();
+    let count = 0;
+    const begin = async (request: Request): Promise<void> => {
+      this.#open += 1;
+      count += 1;
+      const beganMs = host.nowMs();
+      if (request.kind === 'write') this.log.writeBegan(beganMs - startedMs);
+      const outcome =
+        request.kind === 'write'
+          ? await this.#write(request, `${this.#prefix}-${count}`, world.load.valueBytes)
+          : await this.#read(request, world.load.reads === 'local');
+      if (outcome !== undefined)
+        this.log.ended(request.kind, { atMs: beganMs - startedMs, latencyMs: host.nowMs() - beganMs, outcome });
+      this.#open -= 1;
+    };
+    const runClient = async (nextRequest: () => Request): Promise<void> => {
+      while (host.nowMs() < startedMs + world.durationMs) {
+        await begin(nextRequest());
+        await host.wait(world.load.clients!.thinkMs);
+      }
+    };
+    for (const client of createWaitingClients(world, seed)) void runClient(client);
+    for (const request of generateLoadRequests(world, seed)) {
+      await host.wait(Math.max(0, startedMs + request.atMs - host.nowMs()));
+      void begin(request);
+    }
+    await host.wait(Math.max(0, startedMs + world.durationMs - host.nowMs()));
+  }
+
+  /** Returns true if no client waits for an answer. */
+  isIdle(): boolean {
+    return this.#open === 0;
+  }
+
+  /** Checks the history together with the final state of each node. */
+  judge(finals: FinalNodeState[]): SimViolation[] {
+    return checkClientHistory({ writes: this.#writes, reads: this.#reads, watches: [], finals });
+  }
+
+  async #write({ member }: Request, key: string, valueBytes: number): Promise<TimelineRequest['outcome']> {
+    const host = this.#host;
+    const invokedMs = host.nowMs();
+    const write: WriteOperation = {
+      type: 'write',
+      client: 'lab',
+      key,
+      token: `t-${key}`,
+      invokedMs,
+      completedMs: undefined,
+      outcome: 'unknown',
+      revision: undefined,
+      expectedRevision: undefined,
+    };
+    this.#writes.push(write);
+    const data = { token: write.token, ...(valueBytes === 0 ? {} : { value: 'x'.repeat(valueBytes) }) };
+    const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: key }, data };
+    let mayHaveHappened = false;
+    for (let turn = member; host.nowMs() - invokedMs < giveUpMs; turn += 1) {
+      const answer = await host.call(turn, 'POST', path, body);
+      // An earlier, unanswered attempt has already created the object, at an unknown time.
+      mayHaveHappened ||= answer.status === 409;
+      if (answer.status === 409) break;
+      if (answer.status === 201) {
+        write.completedMs = host.nowMs();
+        write.outcome = 'ok';
+        write.revision = Number((answer.body as Stored).metadata.resourceVersion);
+        this.#known.push({ key, revision: write.revision });
+        return 'ok';
+      }
+      if (answer.status < 400 || answer.status >= 500) mayHaveHappened = true;
+      await host.wait(retryMs);
+    }
+    this.log.counts[mayHaveHappened ? 'unknownWrites' : 'refusedWrites'] += 1;
+    return 'failed';
+  }
+
+  /** With `isLocal`, reads the queried node's own state (resourceVersion=0), which may be stale. Sends nothing before the first acknowledged write. */
+  async #read({ member, key: place }: Request, isLocal: boolean): Promise<TimelineRequest['outcome'] | undefined> {
+    const host = this.#host;
+    const wanted = this.#known.at(-1 - (place % Math.max(1, this.#known.length)));
+    if (wanted === undefined) return undefined;
+    const { key } = wanted;
+    const invokedMs = host.nowMs();
+    for (let turn = member; host.nowMs() - invokedMs < giveUpMs; turn += 1) {
+      const { status, body } = await host.call(turn, 'GET', `${path}/${key}${isLocal ? '?resourceVersion=0' : ''}`);
+      if (status === 200 || status === 404) {
+        const completedMs = host.nowMs();
+        const found = status === 200 ? stateOf(body as Stored) : { token: undefined, revision: 0 };
+        if (found.revision < wanted.revision) this.log.counts.staleReads += 1;
+        if (!isLocal) this.#reads.push({ type: 'read', client: 'lab', key, invokedMs, completedMs, ...found });
+        return 'ok';
+      }
+      await host.wait(retryMs);
+    }
+    this.log.counts.refusedReads += 1;
+    return 'failed';
+  }
+}
+
+/** Builds the final state of a real node from its response to a list request. */
+export function finalStateFromList(node: string, list: unknown, prefix: string): FinalNodeState {
+  const { items, metadata } = list as { items: Stored[]; metadata: { resourceVersion: string } };
+  const own = items.filter((item) => item.metadata.name.startsWith(prefix));
+  return {
+    node,
+    revision: Number(metadata.resourceVersion),
+    objects: new Map(own.map((item) => [item.metadata.name, stateOf(item)])),
+  };
+}
+
+const stateOf = ({ metadata, data }: Stored): { token: string; revision: number } => ({
+  token: data?.token ?? '',
+  revision: Number(metadata.resourceVersion),
+});

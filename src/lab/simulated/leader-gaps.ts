@@ -1,0 +1,96 @@
+/** Records when a simulated group had no leader, and why. */
+import { hasQuorum } from '#src/consensus/raft/configuration.ts';
+import type { Raft } from '#src/consensus/raft/raft.ts';
+import type { NodeId } from '#src/consensus/raft/types.ts';
+import type { SimNodeClock } from '#src/sim/clock.ts';
+import type { ObservedGroup } from './observed-group.ts';
+
+export interface LeaderGap {
+  fromMs: number;
+  toMs: number;
+  /** True if the leader was working and connected, and another member's election ended its term. */
+  isUnseating: boolean;
+}
+
+interface Leader {
+  id: NodeId;
+  raft: Raft;
+  clock: SimNodeClock;
+  term: number;
+}
+
+/**
+ * Records the periods without a leader. A leader counts only if it is running, has the newest term and reaches a quorum
+ * in both directions, because an isolated leader may not yet know that it has lost its followers.
+ */
+export class LeaderGaps {
+  readonly #group: ObservedGroup;
+  #holder: Leader | undefined;
+  #cutChanges = 0;
+  #open = { fromMs: 0, isUnseating: false };
+  /** Times from the loss of a leader, or from the beginning, to the next leader. */
+  readonly gaps: LeaderGap[] = [];
+  /** The leaders, each with the time at which it became leader. */
+  readonly leaders: [NodeId, number][] = [];
+  /** The highest term of any member. Each election begins a new term. */
+  termMax = 0;
+
+  constructor(group: ObservedGroup) {
+    this.#group = group;
+  }
+
+  get leader(): Pick<Leader, 'id' | 'raft'> | undefined {
+    return this.#holder;
+  }
+
+  /** Called after each event. */
+  sample(): void {
+    const holder = this.#holder;
+    const cutChanges = this.#group.cutChanges();
+    if (holder !== undefined && cutChanges === this.#cutChanges) {
+      const { raft, clock, term } = holder;
+      if (!clock.revoked && !clock.paused && raft.role === 'leader' && raft.currentTerm === term) return;
+    }
+    const next = this.#find();
+    const nowMs = this.#group.world.nowMs();
+    if (next !== undefined && next.id !== this.leaders.at(-1)?.[0]) this.leaders.push([next.id, nowMs]);
+    if (next !== undefined && holder === undefined) this.gaps.push({ ...this.#open, toMs: nowMs });
+    if (next === undefined && holder !== undefined)
+      this.#open = { fromMs: nowMs, isUnseating: this.#isUnseated(holder) };
+    this.#holder = next;
+    this.#cutChanges = cutChanges;
+  }
+
+  /** Ends a gap that is still open at the end of the run. */
+  close(): void {
+    if (this.#holder === undefined) this.gaps.push({ ...this.#open, toMs: this.#group.world.nowMs() });
+  }
+
+  #isUnseated({ id, raft, clock, term }: Leader): boolean {
+    // A core need not show a term. If its leader works, is connected and gives up, another member has made it do so.
+    const isReplaced = raft.currentTerm > term || (this.#group.isForeign && !clock.paused && raft.role !== 'leader');
+    return !clock.revoked && isReplaced && this.#reachesQuorum(id, raft);
+  }
+
+  #find(): Leader | undefined {
+    let best: Leader | undefined;
+    for (const id of this.#group.members()) {
+      const process = this.#group.processOf(id);
+      if (process?.replica === undefined) continue;
+      const { clock, replica } = process;
+      const { raft } = replica;
+      const term = raft.currentTerm;
+      if (term > this.termMax) this.termMax = term;
+      if (raft.role !== 'leader' || term <= (best?.term ?? -Infinity) || clock.paused) continue;
+      if (this.#reachesQuorum(id, raft)) best = { id, raft, clock, term };
+    }
+    return best;
+  }
+
+  #reachesQuorum(id: NodeId, { configuration }: Raft): boolean {
+    const group = this.#group;
+    const reaches = (other: NodeId): boolean =>
+      other === id || (group.processOf(other) !== undefined && !group.isCut(id, other) && !group.isCut(other, id));
+    return hasQuorum(configuration, reaches);
+  }
+}

@@ -1,0 +1,261 @@
+/**
+ * Sends the requests of an experiment. Each is sent at its planned time, or by a client that waits for its answers, to one member
+ * after another until one responds. Responses are checked immediately against the store's revisions: a linearizable
+ * read must return at least the newest revision that any client knew before the read began, and each revision must have
+ * the text that was written with it.
+ */
+import type { ClientLoadSpec, ExperimentRunEnding, ExperimentWorld } from '#src/lab/experiment.ts';
+import { createWaitingClients, generateLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
+import type { ExperimentLinks } from '#src/lab/links.ts';
+import { RequestLog } from '#src/lab/request-log.ts';
+import { keyedReadOptions } from '#src/sim/cores/host.ts';
+import { VOTERS_MAX } from '#src/consensus/raft/configuration.ts';
+import type { Replica } from '#src/consensus/replica/replica.ts';
+import { isFault } from '#src/base/fault.ts';
+import { decodeTextValue, encodeTextValue } from '#src/sim/consensus/clients.ts';
+import type { RaftGroupProcess } from '#src/sim/consensus/group-state.ts';
+import type { SimRaftGroup } from '#src/sim/consensus/group.ts';
+import type { TimelineRequest } from '#src/lab/timeline-data.ts';
+
+/** The time after which a client stops retrying a request. */
+const giveUpMs = 10_000;
+const retryMs = 20;
+const noticeMs = 25;
+
+type Request = Omit<LoadRequest, 'atMs'>;
+type Asked = RaftGroupProcess & { replica: Replica };
+
+export class RaftGroupLoadGenerator {
+  readonly log: RequestLog;
+  readonly #links: ExperimentLinks;
+  #startedMs = 0;
+  #endMs = Infinity;
+  readonly #group: SimRaftGroup;
+  readonly #load: ClientLoadSpec;
+  /** The newest revision that any client knows, by key. */
+  readonly #newest = new Map<string, number>();
+  /** The written texts, by revision. */
+  readonly #written = new Map<number, string>();
+  /** The unanswered requests, each with the process to which it was sent. */
+  readonly #open = new Map<number, { asked: Asked | undefined; lost: () => void }>();
+  #asked = 0;
+
+  constructor(group: SimRaftGroup, world: ExperimentWorld, links: ExperimentLinks) {
+    this.#group = group;
+    this.#load = world.load;
+    this.#links = links;
+    this.log = new RequestLog(world);
+  }
+
+  start(world: ExperimentWorld, seed: number): void {
+    const startedMs = this.#group.world.nowMs();
+    this.#startedMs = startedMs;
+    this.#endMs = startedMs + world.durationMs;
+    const requests = generateLoadRequests(world, seed);
+    const next = (): void => {
+      const { value } = requests.next();
+      if (value === undefined) return;
+      this.#group.world.after(startedMs + value.atMs - this.#group.world.nowMs(), () => {
+        this.#begin(value);
+        next();
+      });
+    };
+    next();
+    for (const nextRequest of createWaitingClients(world, seed)) {
+      const send = (): void => {
+        if (this.#group.world.nowMs() >= this.#endMs) return;
+        this.#begin(nextRequest(), () => void this.#group.world.after(world.load.clients!.thinkMs, send));
+      };
+      send();
+    }
+    this.#noticeDeaths();
+  }
+
+  /** Ends requests to processes that have died, as closed links do. */
+  #noticeDeaths(): void {
+    for (const { asked, lost } of this.#open.values()) if (asked?.dead === true) lost();
+    this.#group.world.after(noticeMs, () => this.#noticeDeaths());
+  }
+
+  isIdle(): boolean {
+    return this.#open.size === 0;
+  }
+
+  #begin(request: Request, ended?: () => void): void {
+    this.#asked += 1;
+    const key = `d/k${request.key}`;
+    if (request.kind === 'write') this.#write(request, key, ended);
+    else this.#read(request, key, ended);
+  }
+
+  #write({ member }: Request, key: string, ended: (() => void) | undefined): void {
+    const token = String(this.#asked);
+    this.log.writeBegan(this.#group.world.nowMs() - this.#startedMs);
+    const put = { type: 'put', key, ...encodeTextValue(token, this.#load.valueBytes) } as const;
+    this.#ask(member, {
+      ask: (replica, deadlineMs) => replica.writes.propose([{ conditions: [], operations: [put] }], { deadlineMs }),
+      done: (results) => {
+        const [result] = results;
+        if (result?.ok === true) this.#know(key, result.revisions[0] ?? 0, token);
+      },
+      failed: (isKnown) => void (this.log.counts[isKnown ? 'refusedWrites' : 'unknownWrites'] += 1),
+      kind: 'write',
+      ended,
+    });
+  }
+
+  #read({ member }: Request, key: string, ended: (() => void) | undefined): void {
+    const isLocal = this.#load.reads === 'local';
+    const newest = this.#newest.get(key) ?? 0;
+    this.#ask(member, {
+      ask: async (replica, deadlineMs) => {
+        const view = await replica.reads.confirm(
+          { type: isLocal ? 'any' : 'linearizable' },
+          keyedReadOptions(deadlineMs, key),
+        );
+        const value = view.get(key);
+        return { token: decodeTextValue(value), revision: value?.modRevision ?? 0 };
+      },
+      done: ({ token, revision }) => {
+        if (revision < newest) this.log.counts.staleReads += 1;
+        if (revision < newest && !isLocal)
+          this.#group.report({
+            kind: 'stale',
+            message: `a read of ${key} gave revision ${revision}, and ${newest} was known before it began`,
+          });
+        if (token !== undefined) this.#know(key, revision, token);
+      },
+      failed: () => void (this.log.counts.refusedReads += 1),
+      kind: 'read',
+      ended,
+    });
+  }
+
+  #know(key: string, revision: number, token: string): void {
+    if (revision > (this.#newest.get(key) ?? 0)) this.#newest.set(key, revision);
+    const before = this.#written.get(revision);
+    if (before === undefined) this.#written.set(revision, token);
+    else if (before !== token)
+      this.#group.report({
+        kind: 'lost',
+        message: `revision ${revision} is '${before}' for one and '${token}' for another`,
+      });
+  }
+
+  /** Sends a request to one member after another until one responds or the client times out. */
+  #ask<T>(
+    first: number,
+    {
+      ask,
+      done,
+      failed,
+      kind,
+      ended,
+    }: {
+      ask: (replica: Replica, deadlineMs: number) => Promise<T>;
+      done: (value: T) => void;
+      failed: (isKnown: boolean) => void;
+      kind: Request['kind'];
+      ended: (() => void) | undefined;
+    },
+  ): void {
+    const group = this.#group;
+    const { world } = group;
+    const id = this.#asked;
+    const beganMs = world.nowMs();
+    const end = (outcome: TimelineRequest['outcome'], act: () => void): void => {
+      if (!this.#open.delete(id)) return;
+      act();
+      this.log.ended(kind, { atMs: beganMs - this.#startedMs, latencyMs: world.nowMs() - beganMs, outcome });
+      ended?.();
+    };
+    const attempt = (turn: number): void => {
+      const leftMs = beganMs + giveUpMs - world.nowMs();
+      if (leftMs <= 0) return end('failed', () => failed(true));
+      const again = (): void => void world.after(retryMs, () => attempt(turn + 1));
+      const nodes = [...group.nodes.values()];
+      const { id: member, process } = nodes[(first + turn) % nodes.length]!;
+      const asked = process?.replica === undefined ? undefined : (process as Asked);
+      let isOver = false;
+      const refused = (isKnown: boolean): void => {
+        if (isOver) return;
+        isOver = true;
+        if (kind === 'read' || isKnown) again();
+        else end('failed', () => failed(false));
+      };
+      this.#open.set(id, { asked, lost: () => refused(false) });
+      if (asked === undefined) return again();
+      const answer = (act: () => void): void => this.#travel(member, 'answer', act);
+      const begin = (): void =>
+        asked.clock.run(() => {
+          ask(asked.replica, leftMs).then(
+            (value) => answer(() => end('ok', () => done(value))),
+            (error: unknown) => answer(() => refused(isFault(error) && REFUSALS.includes(error.code))),
+          );
+        });
+      const { work } = group.network;
+      const bytes = kind === 'write' ? this.#load.valueBytes : 0;
+      this.#travel(member, 'request', work ? () => work.request(member, { count: 1, bytes }, begin) : begin);
+    };
+    attempt(0);
+  }
+
+  #travel(member: string, way: 'request' | 'answer', arrive: () => void): void {
+    const { world } = this.#group;
+    const delayMs = this.#links.clientDelayMs(member, way, world.nowMs());
+    if (delayMs === 0) arrive();
+    else world.after(delayMs, arrive);
+  }
+}
+
+/** The fault codes that guarantee that nothing was proposed. */
+const REFUSALS = ['REPLICA_NO_LEADER', 'REPLICA_OVERLOADED', 'REPLICA_NOT_READY', 'REPLICA_VERSION'];
+
+/**
+ * The settings of a replica, of complete nodes or of a federation (`tier`) that an experiment can change; in ms unless
+ * the name says otherwise.
+ */
+export const LAB_SETTINGS = {
+  tickMs: { min: 0.1, max: 1000 },
+  heartbeatMs: { min: 0.5, max: 60_000 },
+  electionMs: { min: 2, max: 600_000 },
+  electionSpread: { min: 0, max: 20 },
+  timeoutStretchMax: { min: 1, max: 4 },
+  reads: ['index', 'lease'],
+  diskHangMs: { min: 10, max: 600_000 },
+  snapshotEntries: { min: 10, max: 10_000_000 },
+  trailingEntries: { min: 1, max: 10_000_000 },
+  appendBytesMax: { min: 1, max: 16_777_216 },
+  uncommittedBytesMax: { min: 1000, max: 1_073_741_824 },
+  leaseRenewMs: { min: 100, max: 600_000, tier: 'nodes' },
+  nodeGraceMs: { min: 500, max: 3_600_000, tier: 'nodes' },
+  podEvictionMs: { min: 0, max: 3_600_000, tier: 'nodes' },
+  voters: { min: 1, max: VOTERS_MAX, whole: true, tier: 'nodes' },
+  actorsOn: { choices: ['leader', 'follower', 'n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7', 'n8', 'n9'], tier: 'nodes' },
+  actorLeaseMs: { min: 500, max: 600_000, tier: 'nodes' },
+  cacheLagMs: { min: 0, max: 60_000, tier: 'nodes' },
+  clusterGraceMs: { min: 500, max: 3_600_000, tier: 'federation' },
+  replicaDivisionPreference: { choices: ['Weighted', 'Aggregated'], tier: 'federation' },
+} as const;
+
+/** The maximum number of violations to show. */
+const WHY_MAX = 3;
+
+/** A list of violations, each with the same shape as in src/sim/history.ts. */
+type Found = readonly { kind: string; message: string }[];
+
+/** Returns how a run with these violations ended; undefined if there are none. */
+export function runEndingForViolations(violations: Found): ExperimentRunEnding | undefined {
+  const [first] = violations;
+  if (first === undefined) return undefined;
+  // A broken user-defined rule takes precedence, because all other violations may follow from it.
+  if (violations.some(({ kind }) => kind === 'rule')) return 'broken-rule';
+  return first.kind === 'liveness' ? 'stuck' : 'unsafe';
+}
+
+/** Formats the violations as the reasons for a run's ending. Pure. */
+export function formatViolationReasons(violations: Found): string[] {
+  const broken = violations.filter(({ kind }) => kind === 'rule');
+  if (broken.length > 0) return broken.slice(0, WHY_MAX).map(({ message }) => message);
+  return violations.slice(0, WHY_MAX).map(({ kind, message }) => `${kind}: ${message.split('\n')[0]}`);
+}

@@ -1,0 +1,218 @@
+/** Builds and founds the cluster of an experiment with whole simulated nodes, as its file and its variant describe it. */
+import { loadStateMachineOverrides } from '#actors/lifecycles.ts';
+import { assert } from '#src/base/fault.ts';
+import type { RaftRules } from '#src/consensus/raft/raft.ts';
+import { checkedRules } from '#src/consensus/raft/rule-answers.ts';
+import type { Replica, ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
+import { type ExperimentRun, nodeTimesOfVariant, replicaSettingsOfVariant } from '#src/lab/experiment.ts';
+import { ExperimentLinks } from '#src/lab/links.ts';
+import type { NodeOptions } from '#src/node/options.ts';
+import { SimApiClient } from '#src/sim/api-client.ts';
+import type { SimNodeClock } from '#src/sim/clock.ts';
+import { createSimCluster, type SimCluster } from '#src/sim/cluster.ts';
+import type { CoreMaker } from '#src/sim/cores/core.ts';
+import { isSimNodeReady, simApiPort } from '#src/sim/node.ts';
+import { ProcessWork } from '#src/sim/process-work.ts';
+import {
+  createDeterministicRunner,
+  type DeterministicRunner,
+  wrapDeterministically,
+} from '#src/sim/deterministic-code.ts';
+import { contentTypeOf, type ExperimentApi, placeClients } from '../experiment-api.ts';
+import { createSimPolicyRunner } from '../policies.ts';
+import { WaterfallMeter } from '../waterfall-meter.ts';
+import { createExperimentActors } from './actors.ts';
+import { ExperimentReplicas } from './replicas.ts';
+
+const POLICY_FILE = 'policy.ts';
+/** The time within which each step of founding the cluster must succeed, over slow links too. */
+export const FOUNDING_MS = 120_000;
+/** The time that the member named by `leader` gets to take over. After that the run goes on, and the report says so. */
+const HAND_OVER_MS = 10_000;
+const HAND_OVER_RETRY_MS = 500;
+const WATCH_HEAD_MS = 3000;
+
+/** The exports of the variant's modules. */
+export interface VariantModules {
+  policy?: unknown;
+  lifecycle?: unknown;
+  rules?: Partial<RaftRules> | undefined;
+  core?: CoreMaker | undefined;
+}
+
+export class ExperimentCluster {
+  readonly sim: SimCluster;
+  readonly links: ExperimentLinks;
+  readonly replicas: ExperimentReplicas;
+  readonly work: ProcessWork | undefined;
+  readonly waterfall: WaterfallMeter | undefined;
+  /** The failures of the variant's modules. After one the run would measure something else, so it is not counted. */
+  readonly moduleFaults = new Set<string>();
+  refusedCreates = 0;
+  readonly #run: ExperimentRun;
+  readonly #modules: VariantModules;
+  readonly #ownCode: DeterministicRunner;
+  /** The clock of the process that has started its actors last. It is the `Date` of policies and lifecycles. */
+  #actorsClock: SimNodeClock | undefined;
+  #isFounded = false;
+
+  /** Faults: LAB_LIFECYCLE. */
+  constructor(run: ExperimentRun, modules: VariantModules, settle: () => Promise<void>) {
+    const { world, variant, seed } = run;
+    this.#run = run;
+    this.#modules = modules;
+    this.#ownCode = createDeterministicRunner(seed, () => this.sim.world.nowMs());
+    const asActor = <T>(act: () => T): T => this.#ownCode(act, this.#actorsClock);
+    const onFault = (why: string): void => void this.moduleFaults.add(why);
+    const policies = createSimPolicyRunner(asActor);
+    if (variant.policy !== undefined) policies.put(POLICY_FILE, modules.policy);
+    const hasCore = modules.core !== undefined;
+    const { voters } = variant.settings;
+    this.waterfall = world.pods.waterfall && new WaterfallMeter(() => this.sim.world.nowMs());
+    this.sim = createSimCluster({
+      seed,
+      settle,
+      policies,
+      nodes: world.members,
+      agents: world.agents ?? 0,
+      votersMax: hasCore ? undefined : (voters as number | undefined),
+      syncMs: world.disk.syncMs,
+      upMs: FOUNDING_MS,
+      hasShippedSegments: true,
+      mutations: variant.mutations as ReplicaPlantedBug[],
+      replica: hasCore ? {} : replicaSettingsOfVariant(variant.settings),
+      onPolicyFault: (why) => onFault(`the built-in rules placed Pods instead: ${why}`),
+      controllers: {
+        machines:
+          variant.lifecycle === undefined
+            ? undefined
+            : loadStateMachineOverrides(modules.lifecycle, { run: asActor, onFault }),
+        onRefusal: ({ verb }) => void (this.refusedCreates += verb === 'create' ? 1 : 0),
+      },
+      stepsOf: (name, clock) => this.waterfall?.recorderOf(name, clock),
+      serverOptionsOf: (name, clock) => this.#serverOptions(name, clock),
+    });
+    this.replicas = new ExperimentReplicas(this.sim, { ownCode: this.#ownCode, onCoreFault: onFault });
+    const nodes = [...this.sim.nodes, ...this.sim.agents];
+    for (const { config } of nodes) {
+      config.times = { ...config.times, ...nodeTimesOfVariant(variant.settings) };
+      if (variant.policy !== undefined) config.scheduler = { policy: POLICY_FILE };
+    }
+    const names = new Set(nodes.map(({ name }) => name));
+    const { fabric } = this.sim.network;
+    this.links = new ExperimentLinks(world, seed);
+    this.work = world.work && new ProcessWork(this.sim.world, world.work, [...names]);
+    fabric.work = this.work;
+    fabric.conditions = (from, to) =>
+      from !== to && names.has(from) && names.has(to)
+        ? this.links.connectionDelayMs(from, to, this.sim.world.nowMs())
+        : undefined;
+  }
+
+  /** Starts the nodes, puts the core in place, and lets the member that the file names take over. */
+  async found(): Promise<void> {
+    const { sim, replicas } = this;
+    const { leader } = this.#run.world;
+    const { core } = this.#modules;
+    await sim.up();
+    if (core === undefined) {
+      const untilMs = sim.world.nowMs() + HAND_OVER_MS;
+      while (leader !== undefined && replicas.leader()?.id !== leader && sim.world.nowMs() < untilMs) {
+        // A transfer that fails is tried again.
+        replicas
+          .leader()
+          ?.replica.members.transferLeadership(leader)
+          .catch(() => undefined);
+        await sim.pass(HAND_OVER_RETRY_MS);
+      }
+    } else await this.#startCore(core);
+    this.#isFounded = true;
+  }
+
+  async #startCore(core: CoreMaker): Promise<void> {
+    const { sim, replicas } = this;
+    const { leader } = this.#run.world;
+    const leaderOf = (id: string): string | undefined => replicas.processOf(id)?.replica?.raft.leader;
+    // Kontiki's leader raises the version of the store's commands soon after the founding. A core would never do that.
+    const isRaised = (): boolean => {
+      const store = replicas.leader()?.replica.store;
+      return store !== undefined && store.commandVersion === store.commands.max;
+    };
+    await sim.demand('the founded cluster has not raised its command version', FOUNDING_MS, isRaised);
+    const untilMs = sim.world.nowMs() + HAND_OVER_MS;
+    // A core cannot hand leadership over, so the other members let the chosen one win the first election.
+    const isHeld = (id: string): boolean =>
+      !this.#isFounded &&
+      leader !== undefined &&
+      id !== leader &&
+      sim.world.nowMs() < untilMs &&
+      leaderOf(id) !== leader;
+    replicas.switchToCore(core, isHeld);
+    const isAgreed = (): boolean => {
+      const named = new Set(replicas.members().map(leaderOf));
+      return named.size === 1 && !named.has(undefined);
+    };
+    const isUp = (): boolean => isAgreed() && sim.nodes.every(isSimNodeReady);
+    if (await sim.pass(3 * HAND_OVER_MS, () => this.moduleFaults.size > 0 || isUp())) return;
+    if (isAgreed())
+      sim.report({ kind: 'liveness', message: 'the core has a leader, but the nodes do not become ready' });
+    else
+      this.moduleFaults.add(
+        'whole nodes need a core whose members all name one leader, which runs the controllers; this one did not',
+      );
+  }
+
+  /** Returns the API for the experiment's clients. The cluster must be up. */
+  api(): ExperimentApi {
+    const { sim, work } = this;
+    const { nodes, world } = sim;
+    const nodeAt = (turn: number) => nodes[turn % nodes.length]!;
+    const clients = nodes.map(({ name }) => {
+      const client = new SimApiClient(sim, `lab-${name}`);
+      client.stayWith(name);
+      return client;
+    });
+    const { http, clock: _clock, ...credentials } = sim.client('lab-watches');
+    const near: Omit<ExperimentApi, 'travelBack'> = {
+      nowMs: () => world.nowMs(),
+      wait: (ms) => new Promise((resolve) => void world.after(ms, resolve)),
+      async call(turn, method, path, body) {
+        // Writes are charged where they are proposed, together with those of controllers (replicas.ts).
+        if (work !== undefined && method === 'GET')
+          await new Promise<void>((resolve) => work.request(nodeAt(turn).name, { count: 1, bytes: 0 }, resolve));
+        return await clients[turn % nodes.length]!.send(method, path, body, contentTypeOf(method));
+      },
+      open: (turn, path) =>
+        http.open({
+          ...credentials,
+          method: 'GET',
+          url: `https://${nodeAt(turn).host}:${simApiPort}${path}`,
+          timeoutMs: WATCH_HEAD_MS,
+        }),
+    };
+    return placeClients(near, this.#run.world, this.#run.seed);
+  }
+
+  #serverOptions(self: string, clock: SimNodeClock): Partial<NodeOptions> {
+    const { rules, core } = this.#modules;
+    const ownRules = wrapDeterministically(core === undefined ? (rules ?? {}) : {}, (act) => this.#ownCode(act, clock));
+    let replica: Replica | undefined;
+    return {
+      rules: checkedRules(ownRules, ({ message }) => void this.moduleFaults.add(message)),
+      // All members of a core vote, and the node must not try to change that.
+      ...(this.replicas.isForeign && { votersMax: this.#run.world.members }),
+      createReplica: async (options) => (replica = await this.replicas.create(options, clock)),
+      createControllerManager: (setup) => {
+        assert(replica !== undefined, 'a server builds its replica before its controllers');
+        const onStart = (): void => void (this.#actorsClock = clock);
+        return createExperimentActors(setup, {
+          variant: this.#run.variant,
+          self,
+          replica,
+          onStart,
+          isFounded: () => this.#isFounded,
+        });
+      },
+    };
+  }
+}

@@ -1,0 +1,187 @@
+/**
+ * Runs an experiment in the consensus tier: the real replicas of one group, under conditions that depend only on the
+ * seed. All checks of the simulator run after every event.
+ * Read next: load.ts, faults.ts; src/lab/chance.ts (the conditions).
+ */
+import {
+  generateTimedFaults,
+  deterministicLinkRandom,
+  generateLoadRequests,
+  type TimedFault,
+} from '#src/lab/chance.ts';
+import type { ExperimentRun, ExperimentRunEnding, ExperimentRunOutcome, ExperimentWorld } from '#src/lab/experiment.ts';
+import { ExperimentLinks } from '#src/lab/links.ts';
+import { buildRunTimeline } from '#src/lab/run-timeline.ts';
+import type { RaftRules } from '#src/consensus/raft/raft.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
+import { walSegmentBytesDefault } from '#src/consensus/wal/wal.ts';
+import { SimRaftGroup } from '#src/sim/consensus/group.ts';
+import type { ConsensusSimParams } from '#src/sim/consensus/knobs.ts';
+import { calmPeerNetworkQuality } from '#src/sim/consensus/network.ts';
+import type { CoreMaker } from '#src/sim/cores/core.ts';
+import type { ConsensusCoreTiming } from '#src/sim/cores/kontiki.ts';
+import type { SimHost } from '#src/sim/engine.ts';
+import { ProcessWork } from '#src/sim/process-work.ts';
+import { createEventTraceHash } from '#src/sim/state-checks.ts';
+import { ConsensusMeter, replicaSettingsOf } from './consensus-meter.ts';
+import { LabFaultInjector } from './faults.ts';
+import { RaftGroupLoadGenerator, runEndingForViolations, formatViolationReasons } from './load.ts';
+import { observeRaftGroup, type RunObserver } from './observed-group.ts';
+import { watchLeaderSpeed } from './slow-leader.ts';
+
+/** The time that pending requests get to complete after the measured period. */
+const settleMs = 15_000;
+/** The event limit of a run. A run that exceeds it is stuck in a message loop. */
+const stepsMax = 20_000_000;
+
+/** The number of attempts to transfer leadership to the chosen member before the load starts. */
+const HAND_OVERS = 20;
+
+export interface LabHost extends SimHost {
+  /** For tests: gets the group before the first event. The function that it returns is called after each event. */
+  watch?: ((group: SimRaftGroup, faults: LabFaultInjector) => (() => void) | undefined) | undefined;
+  observer?: RunObserver | undefined;
+}
+
+export async function runConsensusExperiment(
+  run: ExperimentRun,
+  rules: Partial<RaftRules> | undefined,
+  host: LabHost,
+  core?: CoreMaker,
+): Promise<ExperimentRunOutcome> {
+  const { world, variant, seed } = run;
+  const group = groupFor(run, { rules, host, core });
+  const planned = generateTimedFaults(world, seed);
+  const links = new ExperimentLinks(world, seed);
+  const work = world.work && new ProcessWork(group.world, world.work, [...group.nodes.keys()]);
+  group.network.work = work;
+  const faults = new LabFaultInjector(group, world, links);
+  const load = new RaftGroupLoadGenerator(group, world, links);
+  const meter = new ConsensusMeter(observeRaftGroup(group), run, work);
+  if (world.leader !== undefined && core === undefined) handOverTo(world.leader, group, world.warmupMs);
+  const after = host.watch?.(group, faults);
+  const observer = host.observer?.(observeRaftGroup(group), world.warmupMs);
+  faults.onFault = (text) => observer?.fault(text);
+  // Members start at different times, because members with equal waits would never elect a leader.
+  for (const [place, id] of [...group.nodes.keys()].entries())
+    group.world.after(deterministicLinkRandom(seed, place, 0) * (world.warmupMs / 4), () => group.start(id));
+  const endMs = world.warmupMs + world.durationMs;
+  group.world.after(world.warmupMs, () => {
+    meter.begin();
+    faults.start(planned);
+    load.start(world, seed);
+  });
+  let isOver = false;
+  group.world.after(endMs, () => {
+    isOver = true;
+    meter.end();
+    faults.heal();
+  });
+  group.afterEvent = () => {
+    after?.();
+    observer?.sample();
+    meter.sample();
+  };
+  const isBroken = (): boolean => group.violations.length > 0 || group.steps > stepsMax;
+  const isDone = (): boolean => isOver && (load.isIdle() || group.world.nowMs() > endMs + settleMs);
+  await group.until(() => isBroken() || isDone(), Infinity);
+  const consensus = meter.measures(load.log.writes);
+  const clients = load.log.measures();
+  const [ending, why] = endingOf(group, consensus.values['leaderlessMs']! >= world.durationMs);
+  const { leaders } = consensus;
+  return {
+    ending,
+    why,
+    ...consensus,
+    ...clients,
+    values: { ...consensus.values, ...clients.values, missedFaults: faults.missed, idleFaults: faults.idle },
+    samples: { ...consensus.samples, ...clients.samples },
+    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: faults.acted, leaders }),
+    adaptations: { ...consensus.adaptations, ...(faults.earlyReturns > 0 && { earlyReturns: faults.earlyReturns }) },
+    variant: variant.name,
+    seed,
+    virtualMs: Math.round(group.world.nowMs()),
+    worldHash: hashOf(world, seed, planned),
+    traceHash: group.trace.digest(),
+  };
+}
+
+function groupFor(
+  run: ExperimentRun,
+  { rules, host, core }: { rules: Partial<RaftRules> | undefined; host: SimHost; core: CoreMaker | undefined },
+): SimRaftGroup {
+  const { leader, warmupMs } = run.world;
+  // A core cannot hand leadership over, so the other members let the chosen one win the first election.
+  const holdsCoreTimers = (id: string): boolean =>
+    leader !== undefined &&
+    id !== leader &&
+    group.world.nowMs() < warmupMs &&
+    group.nodes.get(id)?.raft?.leader !== leader;
+  const group: SimRaftGroup = new SimRaftGroup({
+    seed: run.seed,
+    host,
+    knobs: knobsOf(run),
+    mutations: run.variant.mutations as ReplicaPlantedBug[],
+    rules,
+    core,
+    holdsCoreTimers,
+    powerCuts: false,
+    ...(core === undefined && { onStarted: (process) => watchLeaderSpeed(group, process) }),
+  });
+  return group;
+}
+
+/** Transfers leadership during the warm-up to the member that the experiment names as the initial leader. */
+function handOverTo(member: string, group: SimRaftGroup, warmupMs: number): void {
+  for (let i = HAND_OVERS; i < 2 * HAND_OVERS; i += 1)
+    group.world.after((warmupMs * i) / (2 * HAND_OVERS), () => {
+      const leader = group.leader();
+      if (leader === undefined || leader.id === member) return;
+      // The next attempt tries again. If all fail, the report says that another member led.
+      leader.process.replica.members.transferLeadership(member).catch(() => undefined);
+    });
+}
+
+function endingOf(group: SimRaftGroup, isLeaderless: boolean): [ExperimentRunEnding, string[]] {
+  const { violations } = group;
+  const ending = runEndingForViolations(violations);
+  if (ending !== undefined) return [ending, formatViolationReasons(violations)];
+  if (group.steps > stepsMax) return ['hung', [`more than ${stepsMax} events`]];
+  if (isLeaderless) return ['leaderless', ['nobody led at any time']];
+  return ['measured', []];
+}
+
+function hashOf(world: ExperimentWorld, seed: number, planned: readonly TimedFault[]): string {
+  const trace = createEventTraceHash();
+  trace.text(JSON.stringify(planned));
+  for (const { atMs, key, member, kind } of generateLoadRequests(world, seed)) {
+    trace.number(atMs);
+    trace.text(`${kind} ${key} ${member}`);
+  }
+  return trace.digest();
+}
+
+/** Returns the timing settings for running Kontiki's Raft core on its own. */
+export function consensusCoreTimingOf(settings: ExperimentRun['variant']['settings']): ConsensusCoreTiming {
+  const { tickMs, electionMs, heartbeatMs } = replicaSettingsOf(settings);
+  return { tickMs, electionMs, heartbeatMs };
+}
+
+function knobsOf({ world, variant }: ExperimentRun): ConsensusSimParams {
+  return {
+    voters: world.members,
+    safetyMs: world.durationMs,
+    replica: replicaSettingsOf(variant.settings),
+    walSegmentBytes: walSegmentBytesDefault,
+    quality: { ...calmPeerNetworkQuality, minMs: world.network.delayMs, jitterMs: world.network.jitterMs },
+    clocks: { wallOffsetMs: 0, driftPpm: 0 },
+    syncMs: world.disk.syncMs,
+    faultEveryMs: 0,
+    faultLastsMs: 0,
+    weights: {},
+    rotten: undefined,
+    liar: undefined,
+    forgetful: undefined,
+    clients: { registers: 0, lists: 0, bank: 0, watchers: 0, locks: 0, thinkMs: 1, padBytes: 0 },
+  };
+}

@@ -1,0 +1,129 @@
+/**
+ * Runs an experiment with a federation: it spreads a Deployment over several sites, fails sites, and measures how long
+ * replicas are missing. The simulator's federation invariants are checked here too.
+ * Read next: sites/sites.ts (the clusters), nodes-run.ts (the same for one cluster).
+ */
+import type { KubeObject } from '#src/api/object.ts';
+import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
+import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import { FaultScheduler } from '#src/sim/engine.ts';
+import type { SimNode } from '#src/sim/node.ts';
+import { FederationInvariantChecks } from '#src/sim/sites/rules.ts';
+import { SimFederationUsers } from '#src/sim/sites/users.ts';
+import { beginSiteFault, type SiteFaultKind } from '#src/sim/sites/site-faults.ts';
+import { type SimSite, SimSites } from '#src/sim/sites/sites.ts';
+import { createEventTraceHash } from '#src/sim/state-checks.ts';
+import { endingOfFullNodeRun } from './nodes-run.ts';
+import { type PodMeterNodes, RunningPodMeter } from './running-pods.ts';
+
+const SETTLED_MS = 60_000;
+const DYNAMIC = { weightPreference: { dynamicWeight: 'AvailableReplicas' } };
+
+interface SitesHost {
+  federationKinds: readonly KubeObject[];
+  settle: () => Promise<void>;
+}
+
+export async function runFederationExperiment(run: ExperimentRun, host: SitesHost): Promise<ExperimentRunOutcome> {
+  const { world, variant, seed } = run;
+  const { replicaDivisionPreference = 'Weighted', clusterGraceMs } = variant.settings;
+  const { delayMs: minMs, jitterMs, loss } = world.network;
+  const sites = new SimSites({
+    seed,
+    sites: world.sites ?? [],
+    ...host,
+    // A lost packet is retransmitted after a while, so on a connection loss appears only as delay.
+    quality: { minMs, jitterMs, slowChance: loss, slowMs: 200 },
+    times: typeof clusterGraceMs === 'number' ? { clusterGraceMs } : {},
+  });
+  const replicaScheduling = {
+    replicaSchedulingType: 'Divided',
+    replicaDivisionPreference,
+    ...(replicaDivisionPreference === 'Weighted' ? DYNAMIC : {}),
+  };
+  const shop = new SimFederationUsers({
+    sites,
+    home: sites.all[0]!,
+    placement: { replicaScheduling },
+    cpuMillis: world.pods.cpu,
+    replicas: { web: world.pods.replicas, db: 0 },
+  });
+  const rules = new FederationInvariantChecks({ sites, shop });
+  const isolated = new Set<SimSite>();
+  let idleFaults = 0;
+  const faults = new FaultScheduler<TimedFault>(sites.world, {
+    begin(fault) {
+      if (isIdle(sites, fault)) idleFaults += 1;
+      return begin({ sites, rules, isolated }, fault);
+    },
+  });
+  const pods = new RunningPodMeter(hostsIn(sites, isolated), world.pods.replicas);
+  const planned = generateTimedFaults(world, seed);
+  let beganMs = 0;
+  await sites.play(async () => {
+    await sites.form();
+    rules.begin();
+    void shop.found();
+    await sites.demand('not all replicas run', SETTLED_MS, () => rules.unsettled().length === 0);
+    rules.founded();
+    await sites.pass(world.warmupMs);
+    beganMs = sites.world.nowMs();
+    pods.begin();
+    faults.start(planned);
+    await sites.pass(world.durationMs);
+  });
+  pods.end();
+  const [ending, why] = endingOfFullNodeRun(sites.violations);
+  const trace = createEventTraceHash();
+  trace.text(JSON.stringify(planned));
+  return {
+    variant: variant.name,
+    seed,
+    ending,
+    why,
+    values: { ...pods.values(), idleFaults },
+    samples: { replacedMs: pods.replacedMs },
+    gaps: pods.gaps.map(([fromMs, toMs]) => [fromMs - beganMs, toMs - beganMs]),
+    virtualMs: Math.round(sites.world.nowMs()),
+    worldHash: trace.digest(),
+    traceHash: sites.trace.digest(),
+  };
+}
+
+const hostsIn = (sites: SimSites, isolated: ReadonlySet<SimSite>): PodMeterNodes => {
+  const siteOf = new Map(sites.all.flatMap((site) => site.cluster.nodes.map((node) => [node, site] as const)));
+  return {
+    world: sites.world,
+    nodes: [...siteOf.keys()],
+    checks: { push: (check) => sites.watch(check) },
+    isCutOff: (node: SimNode) => isolated.has(siteOf.get(node)!),
+  };
+};
+
+const hitBy = ({ all }: SimSites, { victims }: TimedFault): readonly SimSite[] =>
+  victims.includes('all') ? all : all.filter(({ name }) => victims.includes(name));
+
+/** Returns true if the fault would have no effect, because its victims are already down. */
+const isIdle = (sites: SimSites, fault: TimedFault): boolean =>
+  (fault.kind === 'power' || fault.kind === 'kill') &&
+  hitBy(sites, fault).every(({ cluster }) => cluster.nodes.every(({ process }) => process === undefined));
+
+function begin(
+  { sites, rules, isolated }: { sites: SimSites; rules: FederationInvariantChecks; isolated: Set<SimSite> },
+  fault: TimedFault,
+): () => void {
+  const { kind, amount } = fault;
+  const hit = hitBy(sites, fault);
+  const isLoss = kind === 'isolate' || kind === 'power';
+  rules.disturbed();
+  for (const site of isLoss ? hit : []) rules.disturbed(site);
+  if (kind === 'isolate') for (const site of hit) isolated.add(site);
+  const end = beginSiteFault(sites, { kind: kind as SiteFaultKind, sites: hit, amount });
+  return () => {
+    end();
+    for (const site of hit) {
+      isolated.delete(site);
+      rules.returned(site);
+    }
+  };
+}

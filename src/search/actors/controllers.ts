@@ -1,0 +1,203 @@
+/**
+ * Connects the production controllers to a state of the search. They get the real `Informers` and a real
+ * `ControllerContext`, behind which each read of a cache or the clock is a question (answers.ts), and each write waits
+ * until the search answers it.
+ */
+import type { ActorHost, ActorKind } from '#actors/controllers/actor-host.ts';
+import { type ControllerContext, DEFAULT_CONTROLLER_CONFIG } from '#actors/controllers/context.ts';
+import type { Controller } from '#actors/controllers/define-controller.ts';
+import { createInformers } from '#actors/controllers/informers.ts';
+import { deploymentController } from '#actors/deployment/deployments.ts';
+import { jobController } from '#actors/job/jobs.ts';
+import { defineNodeController, type NodeHealth } from '#actors/node/nodes.ts';
+import type { ActorIntent } from '#actors/plan.ts';
+import { replicaSetController } from '#actors/replicaset/replica-sets.ts';
+import { serviceController } from '#actors/service/services.ts';
+import { statefulSetController } from '#actors/statefulset/stateful-sets.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
+import { labelMapMatcher } from '#src/api/selectors.ts';
+import { assert } from '#src/base/fault.ts';
+import type { ServerCache } from '#src/client/cache.ts';
+import type { Informer } from '#src/client/informer.ts';
+import type { ChangeHandler, IndexFunction } from '#src/client/object-copy.ts';
+import { createSimLog } from '#src/sim/log.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
+import type { Questioning, StateQuestion } from './answers.ts';
+import { STORY_EPOCH_MS } from './history.ts';
+import {
+  LANE_KINDS,
+  type LaneKind,
+  laneOfResource,
+  type ObjectPool,
+  type ObjectSlot,
+  type ObjectTable,
+  type ObjectVersion,
+  remembered,
+} from './objects.ts';
+import { standingClock } from './store.ts';
+
+const graceMs = (): number => DEFAULT_CONTROLLER_CONFIG.nodeMonitorGraceMs;
+
+const CONTROLLERS: Partial<Record<LaneKind, (context: ControllerContext, health: NodeHealth) => Controller>> = {
+  Node: (context, health) => defineNodeController(context, health, { graceMs, leaseGraceMs: graceMs }),
+  Deployment: () => deploymentController,
+  ReplicaSet: () => replicaSetController,
+  StatefulSet: () => statefulSetController,
+  Job: () => jobController,
+  Service: () => serviceController,
+};
+
+/** The run of production code that is under way. */
+export interface ControllerRun {
+  readonly questioning: Questioning;
+  /** For the code of an intent: where its requests go. */
+  readonly write?: ControllerContext['write'];
+}
+
+export interface StoryControllersSetup {
+  /** The kinds that occur in the story. Only their controllers run. */
+  readonly kinds: ReadonlySet<LaneKind>;
+  readonly machines: ControllerContext['machines'];
+  /** Changes what a controller observes or is woken by, to plant a bug. */
+  readonly plant?: ((kind: ActorKind<ActorIntent>) => ActorKind<ActorIntent> & { ignores?: LaneKind }) | undefined;
+}
+
+const askTime: StateQuestion<number> = ({ history }) => history.facts.nowMs;
+
+export class StoryControllers {
+  /** The controller of each lane that has one. */
+  readonly kinds: (ActorKind<ActorIntent> | undefined)[];
+  readonly #pool: ObjectPool;
+  readonly #handlers = LANE_KINDS.map((): ChangeHandler<KubeObject>[] => []);
+  readonly #selections = new Map<string, StateQuestion<ObjectTable>>();
+  #run: ControllerRun | undefined;
+  #woken = new Set<ObjectSlot>();
+  #changing: LaneKind | undefined;
+
+  constructor(pool: ObjectPool, { kinds, machines, plant }: StoryControllersSetup) {
+    this.#pool = pool;
+    const clock = standingClock(
+      () => (this.#run === undefined ? STORY_EPOCH_MS : this.#ask(askTime)),
+      () => Promise.resolve(),
+    );
+    const view = (resource: ResourceRef, options?: { indices?: Record<string, IndexFunction<KubeObject>> }) =>
+      this.#informer(laneOfResource(resource), options?.indices ?? {});
+    const ports = {
+      clock,
+      log: createSimLog({ monotonicMs: () => 0 }),
+      random: createSimRandom(createPrng(0)),
+      // These controllers use a client only for what this world lacks: custom kinds and replicated volumes.
+      client: {} as ControllerContext['client'],
+    };
+    const context: ControllerContext = {
+      ...ports,
+      config: DEFAULT_CONTROLLER_CONFIG,
+      machines,
+      informers: createInformers({ ...ports, cache: { whole: view, metadata: view } as unknown as ServerCache }, [
+        ...statefulSetController.reads,
+        ...jobController.reads,
+      ]),
+      write: (term, write) => this.#run!.write!(term, write),
+      recorder: () => ({ record: () => undefined }) as unknown as ReturnType<ControllerContext['recorder']>,
+    };
+    this.kinds = LANE_KINDS.map((name, lane) => {
+      let hosted: (ActorKind<ActorIntent> & { ignores?: LaneKind }) | undefined;
+      const changed = (key: string): void => {
+        if (hosted?.ignores !== this.#changing) this.#woken.add(pool.slotOfKey(lane, key));
+      };
+      const controller = kinds.has(name) ? CONTROLLERS[name]?.(context, this.#nodeHealth()) : undefined;
+      controller?.host(context, ({ kind }) => {
+        const own = kind as unknown as ActorKind<ActorIntent>;
+        hosted = plant?.(own) ?? own;
+        return { changed, ended: () => undefined } as unknown as ActorHost;
+      });
+      return hosted;
+    });
+  }
+
+  /** Directs the reads and writes of the controllers to this run, until the next one begins. */
+  begin(run: ControllerRun): void {
+    this.#run = run;
+  }
+
+  /** Tells the controllers of a change that has reached their cache, and returns the actors that they wake. */
+  notify(slot: ObjectSlot, from: ObjectVersion | undefined, to: ObjectVersion | undefined): ObjectSlot[] {
+    const type = to === undefined ? 'DELETED' : from === undefined ? 'ADDED' : 'MODIFIED';
+    this.#woken = new Set();
+    this.#changing = slot.kind;
+    for (const handler of this.#handlers[slot.lane]!) handler(type, (to ?? from)!.object, from?.object);
+    return [...this.#woken];
+  }
+
+  #ask<Answer>(question: StateQuestion<Answer>): Answer {
+    assert(this.#run !== undefined, 'controllers read only during a step');
+    return this.#run.questioning.ask(question);
+  }
+
+  /** Returns the informer of a lane. That of a kind without a lane is always empty. */
+  #informer(lane: number, indices: Record<string, IndexFunction<KubeObject>>): Informer<KubeObject> {
+    const select = (name: string, matches: (object: KubeObject) => boolean): KubeObject[] => {
+      if (lane < 0) return [];
+      const question = remembered(this.#selections, `${lane} ${name}`, () => {
+        const selected = new Map<ObjectTable, ObjectTable>();
+        return ({ lanes }) => {
+          const { cache } = lanes[lane]!;
+          const known = selected.get(cache);
+          if (known !== undefined) return known;
+          return remembered(selected, cache, () =>
+            this.#pool.table(cache.versions.filter((one) => matches(one.object))),
+          );
+        };
+      });
+      return this.#ask(question).versions.map(({ object }) => object);
+    };
+    const informer: Partial<Informer<KubeObject>> = {
+      get: (namespace, name) => {
+        if (lane < 0) return undefined;
+        const slot = this.#pool.slot(lane, namespace, name);
+        return this.#ask(({ lanes }) => lanes[lane]!.cache.get(slot))?.object;
+      },
+      list: () => select('all', () => true),
+      byIndex: (index, key) => select(`${index} ${key}`, (object) => indices[index]!(object).includes(key)),
+      withLabels: (namespace, labels) =>
+        select(
+          JSON.stringify([namespace, labels]),
+          ({ metadata }) => metadata?.namespace === namespace && labelMapMatcher(labels).matches(metadata.labels),
+        ),
+      isSynced: () => true,
+      onChange: (handler) => {
+        this.#handlers[lane]?.push(handler);
+        return () => undefined;
+      },
+    };
+    return informer as Informer<KubeObject>;
+  }
+
+  /**
+   * The model of the leader's measurements of nodes. A live node is heard all the time, a lost one never again, and a new
+   * leader measures from its election. At least one node lives, and the zone's rate limit is never reached.
+   */
+  #nodeHealth(): NodeHealth {
+    const ignore = (): undefined => undefined;
+    const sinceMs = (atMs: number | undefined, { nowMs, electedMs }: { nowMs: number; electedMs: number }): number =>
+      atMs === undefined ? 0 : nowMs - Math.max(atMs, electedMs);
+    return {
+      get unwell() {
+        return new Set<string>();
+      },
+      silentMs: (name) => this.#ask(({ history: { facts } }) => sinceMs(facts.lostNodes[name], facts)),
+      isUnheard: (name) =>
+        this.#ask(({ history: { facts } }) => (facts.lostNodes[name] ?? Infinity) <= facts.electedMs),
+      taintedMs: (_, { timeAdded }) =>
+        this.#ask(({ history: { facts } }) => sinceMs(Date.parse(timeAdded ?? '') || STORY_EPOCH_MS, facts)),
+      turnOf: () => ({ isAloneSilent: false, waitMs: 0 }),
+      reset: ignore,
+      forget: ignore,
+      heardFrom: ignore,
+      forgetRemovedTaints: ignore,
+      recovered: ignore,
+      changed: ignore,
+    };
+  }
+}

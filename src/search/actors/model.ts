@@ -1,0 +1,268 @@
+/**
+ * One story as a graph of states, on the production code of the controllers and the registry.
+ *
+ *    user ──write──▶ store ──unseen changes──▶ caches ──wake, observe──▶ actors
+ *  models ──write──▶   ▲                                                   │
+ *                      └─────────────── proposals in flight ◀──────────────┘
+ *
+ * Each arrow is a step of its own, and any order of steps is possible.
+ * Read next: state.ts, leader.ts (the controllers' steps), surroundings.ts (the models), invariants.ts.
+ */
+import { containerMachine } from '#actors/container/container.ts';
+import { buildLifecycle } from '#actors/life.ts';
+import { loadStateMachineOverrides } from '#actors/lifecycles.ts';
+import { podMachine } from '#actors/pod/pod.ts';
+import { hostSafeguardsWithout } from '#actors/safeguards.ts';
+import type {
+  GuaranteeViolation,
+  SimGraphCoverage,
+  SimGraphExpansion,
+  SimGraphFinding,
+  SimStateGraph,
+} from '#src/search/world.ts';
+import { whenLearned } from './answers.ts';
+import { ChartCoverage } from './charts.ts';
+import { StoryControllers } from './controllers.ts';
+import { StoryHistory } from './history.ts';
+import { CONVERGES, StoryJudge, WAKE_UPS } from './judge.ts';
+import { KUBELET_MACHINES } from './kubelet.ts';
+import { StoryLeader } from './leader.ts';
+import { LANE_KINDS, type LaneKind, ObjectPool, POD_LANE } from './objects.ts';
+import type { PlantedActorBug } from './planted-bugs.ts';
+import { type ActorsState, keyOfActorsState, StateDraft, type StepEvent } from './state.ts';
+import type { ActorStep, PossibleStep } from './steps.ts';
+import { StoryStore } from './store.ts';
+import { type ActorStory, describeUserStep } from './story.ts';
+import { StorySurroundings } from './surroundings.ts';
+import { controlledKindsOf, storyFault, StoryUser } from './user.ts';
+
+export interface StoryModelOptions {
+  /** Resolves when every promise that can settle has settled. */
+  readonly settle: () => Promise<void>;
+  /** Returns the default export of a module that the story names. */
+  readonly loadModule?: (path: string) => Promise<unknown>;
+  readonly bug?: PlantedActorBug | undefined;
+  readonly mark?: (name: string) => void;
+  /**
+   * For the test of the reductions. If false, names and resourceVersions never return, a reconcile that does nothing is
+   * a step, failures are counted further, and no decision is remembered.
+   */
+  readonly isReduced?: boolean;
+}
+
+/** The number of fair steps within which a story must come to rest. The largest that fit the search take some hundred. */
+const HEALING_STEPS_MAX = 3000;
+
+export const NEVER_HEALS: GuaranteeViolation = {
+  rule: CONVERGES,
+  message: `the controllers are still at work after ${HEALING_STEPS_MAX} steps without a fault`,
+};
+export const FAIR_CYCLE: GuaranteeViolation = {
+  rule: CONVERGES,
+  message: 'the last steps can repeat forever, although everything that can happen does happen',
+};
+
+/** What is possible in a state, and what is wrong with it. */
+export interface StateSurvey {
+  readonly steps: readonly PossibleStep[];
+  readonly violations: readonly GuaranteeViolation[];
+}
+
+export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
+  readonly story: ActorStory;
+  first: ActorsState;
+  known: SimGraphFinding<ActorStep> | undefined;
+  mark: (name: string) => void;
+  readonly keyOf = keyOfActorsState;
+  readonly #kinds: ReadonlySet<LaneKind>;
+  readonly #leader: StoryLeader;
+  readonly #surroundings: StorySurroundings;
+  readonly #user: StoryUser;
+  readonly #judge: StoryJudge;
+  readonly #kubeletCharts = {
+    Pod: new ChartCoverage(buildLifecycle(podMachine)),
+    container: new ChartCoverage(buildLifecycle(containerMachine)),
+  };
+
+  /** Faults: SIM_STORY, LAB_LIFECYCLE and those of `loadModule`, for a story that cannot be played. */
+  static async create(story: ActorStory, options: StoryModelOptions): Promise<StoryModel> {
+    const load = async (path: string | undefined) => (path === undefined ? undefined : options.loadModule?.(path));
+    const model = new StoryModel(story, options, {
+      lifecycle: await load(story.lifecycle),
+      invariants: await load(story.invariants),
+    });
+    await model.#prepare();
+    return model;
+  }
+
+  private constructor(
+    story: ActorStory,
+    options: StoryModelOptions,
+    modules: { lifecycle: unknown; invariants: unknown },
+  ) {
+    const { settle, bug, isReduced = true } = options;
+    const pool = new ObjectPool();
+    const store = new StoryStore(pool, { settle, isReduced });
+    const kinds = controlledKindsOf(story);
+    const machines = {
+      ...(bug?.lifecycle && loadStateMachineOverrides(bug.lifecycle)),
+      ...(story.lifecycle !== undefined && loadStateMachineOverrides(modules.lifecycle)),
+    };
+    this.story = story;
+    this.mark = options.mark ?? (() => undefined);
+    this.#kinds = kinds;
+    this.#leader = new StoryLeader({
+      pool,
+      store,
+      settle,
+      isReduced,
+      controllers: new StoryControllers(pool, { kinds, machines, plant: bug?.plant }),
+      safeguards: hostSafeguardsWithout([...story.without, ...(bug?.without ?? [])]),
+      faults: story.faults,
+      lag: story.lag ?? Infinity,
+      mark: (name) => this.mark(name),
+    });
+    const { pod, container } = { ...KUBELET_MACHINES, ...bug?.kubelet };
+    this.#surroundings = new StorySurroundings({
+      machines: {
+        pod: this.#kubeletCharts.Pod.watching(pod),
+        container: this.#kubeletCharts.container.watching(container),
+      },
+      pool,
+      store,
+      story,
+      wake: (to, slot) => this.#leader.wake(to, slot),
+    });
+    this.#user = new StoryUser({ story, pool, store, surroundings: this.#surroundings });
+    this.#judge = new StoryJudge({ story, kinds, pool, user: this.#user, exported: modules.invariants });
+    const lanes = LANE_KINDS.map(() => ({ cache: pool.table([]), unseen: [], store: pool.table([]) }));
+    this.first = { lanes, actors: [], late: [], openNames: [], history: StoryHistory.first() };
+  }
+
+  get guarantees(): readonly string[] {
+    return this.#judge.guarantees;
+  }
+
+  /**
+   * Brings the objects of `setup` to rest, and then plays the story once, calmly. That finds its mistakes before a long
+   * search, and controllers that fight by ever new versions, whose graph has no end and no cycle.
+   */
+  async #prepare(): Promise<void> {
+    const user = this.#user;
+    await user.createFixedObjects();
+    const created = await this.after(this.first, { take: (to) => user.createSetup(to, this.#kinds.has('Node')) });
+    let healed = await this.heal(created);
+    // If the setup itself goes wrong, the search begins before it, and so finds the steps that lead there.
+    this.#judge.isEstablished = healed.broken === undefined;
+    this.first = healed.broken === undefined ? healed.state : created;
+    const steps: ActorStep[] = healed.broken === undefined ? [] : [{ do: 'heal' }];
+    let isWrong = false;
+    for (let told = 0; ; told += 1) {
+      if (healed.broken === NEVER_HEALS && !isWrong) this.known = { steps: [...steps], broken: NEVER_HEALS };
+      isWrong ||= healed.broken !== undefined;
+      const step = this.story.steps[told];
+      if (step === undefined) return;
+      if (!user.canTakeStep(new StateDraft(healed.state)))
+        throw storyFault(this.story, `step ${told + 1} (${describeUserStep(step)}): there is no such object by then`);
+      healed = await this.heal(await this.after(healed.state, { take: (to) => user.takeStep(to) }), { goesOn: true });
+      steps.push({ do: 'user' }, { do: 'heal' });
+    }
+  }
+
+  survey(state: ActorsState): StateSurvey {
+    const draft = state instanceof StateDraft ? state : new StateDraft(state);
+    const steps: PossibleStep[] = [];
+    this.#leader.addSteps(draft, steps);
+    this.#surroundings.addSteps(draft, steps);
+    const isQuiet = steps.every(({ process }) => process === undefined);
+    // A timer may wake the actor in the end, but that can take minutes, and hides a handler that misses a change.
+    const asleep = isQuiet ? steps.find(({ step }) => step.do === 'reconcile') : undefined;
+    const time = this.#leader.timeStep(draft, isQuiet);
+    if (time !== undefined) steps.push(time);
+    if (this.#user.canTakeStep(draft))
+      steps.push({ step: { do: 'user' }, process: undefined, take: (to) => this.#user.takeStep(to) });
+    const violations = this.#judge.judge(state, isQuiet && time === undefined);
+    if (asleep === undefined || !this.guarantees.includes(WAKE_UPS)) return { steps, violations };
+    const message = `${asleep.step.of} has something to write, but no change has woken its actor`;
+    return { steps, violations: [{ rule: WAKE_UPS, message }, ...violations] };
+  }
+
+  /** Returns the state after a step. What the step does is appended to `events`. */
+  after(
+    state: ActorsState,
+    step: Pick<PossibleStep, 'take'>,
+    events?: StepEvent[],
+  ): ActorsState | Promise<ActorsState> {
+    return whenLearned(() => {
+      const draft = new StateDraft(state, events && []);
+      step.take(draft);
+      this.#leader.endStep(draft);
+      events?.push(...draft.events!);
+      return draft;
+    });
+  }
+
+  expand(
+    state: ActorsState,
+  ): SimGraphExpansion<ActorsState, ActorStep> | Promise<SimGraphExpansion<ActorsState, ActorStep>> {
+    const { steps, violations } = this.survey(state);
+    const edges: { step: ActorStep; to: ActorsState; process: number | undefined }[] = [];
+    if (state.lanes[POD_LANE]!.store.versions.length > (this.story.maxPods ?? Infinity))
+      return { edges, violations, isCutOff: true };
+    const goOn = (): ReturnType<StoryModel['expand']> => {
+      while (edges.length < steps.length) {
+        const possible = steps[edges.length]!;
+        const { step, process } = possible;
+        const to = this.after(state, possible);
+        if (to instanceof Promise) return to.then((learned) => (edges.push({ step, to: learned, process }), goOn()));
+        edges.push({ step, to, process });
+      }
+      return { edges, violations };
+    };
+    return goOn();
+  }
+
+  /**
+   * Takes fair steps, each process in its turn, until none is left. Returns the first violation on the way, and stops
+   * there unless it `goesOn`.
+   */
+  async heal(from: ActorsState, { goesOn = false } = {}): Promise<{ state: ActorsState; broken?: GuaranteeViolation }> {
+    const served = new Map<number | undefined, number>();
+    const turnOf = ({ process }: PossibleStep): number => served.get(process) ?? -1;
+    const nameOf = ({ step }: PossibleStep): string => `${step.do} ${step.of}`;
+    let state = from;
+    let broken: GuaranteeViolation | undefined;
+    for (let count = 0; count < HEALING_STEPS_MAX; count += 1) {
+      const { steps, violations } = this.survey(state);
+      broken ??= violations[0];
+      // The order of `steps` depends on what the model has met before, and a replay must take the same ones.
+      const [next] = steps
+        .filter(({ process }) => process !== undefined)
+        .sort((a, b) => turnOf(a) - turnOf(b) || (nameOf(a) < nameOf(b) ? -1 : 1));
+      if (next === undefined || (broken !== undefined && !goesOn)) return { state, ...(broken && { broken }) };
+      served.set(next.process, count);
+      state = await this.after(state, next);
+    }
+    broken ??= this.guarantees.includes(CONVERGES) ? NEVER_HEALS : undefined;
+    return { state, ...(broken && { broken }) };
+  }
+
+  findingOfCycle(steps: ActorStep[]): SimGraphFinding<ActorStep> {
+    return { steps: [...steps, { do: 'repeat' }], broken: FAIR_CYCLE };
+  }
+
+  coverage(): SimGraphCoverage {
+    const charts = this.#leader.decisions.flatMap((one, lane) =>
+      one ? [[LANE_KINDS[lane]!, one.coverage.report()] as const] : [],
+    );
+    const models = ['the log', 'caches', 'the scheduler', 'kubelets around their machines', 'the garbage collector'];
+    return {
+      models: [...models, ...(this.#kinds.has('Node') ? ['heartbeats'] : [])],
+      charts: {
+        ...Object.fromEntries(charts),
+        Pod: this.#kubeletCharts.Pod.report(),
+        container: this.#kubeletCharts.container.report(),
+      },
+    };
+  }
+}

@@ -1,0 +1,199 @@
+/**
+ * Applies the writes of the world `actors` with the real registry: defaults, validation, admission, patches, finalizers
+ * and graceful deletion. Each write runs once for each version that it meets, on a store that holds only that object and
+ * the story's fixed objects. So rules that span objects, such as quotas, are outside this world.
+ */
+import { ApiError, isApiError } from '#src/api/api-error.ts';
+import { GENERATED_NAME_SUFFIX_LENGTH, generateObjectName } from '#src/api/names.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import { NAMESPACES, type ResourceRef, SERVICE_ACCOUNTS } from '#src/api/resources.ts';
+import { assert } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
+import type { Client } from '#src/client/client.ts';
+import { API_ONLY_CLUSTER_ADMIN } from '#src/sim/admin.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
+import { createRegistry } from '#src/server/registry/registry.ts';
+import { createSimLog } from '#src/sim/log.ts';
+import { CommittedLog, type CommittedLogEntry } from '#src/search/federation/log.ts';
+import { NotLearnedYet } from './answers.ts';
+import { STORY_EPOCH_MS } from './history.ts';
+import {
+  conditionOf,
+  LANE_RESOURCES,
+  type ObjectPool,
+  type ObjectSlot,
+  type ObjectVersion,
+  type PooledWrite,
+  remembered,
+  uidOf,
+} from './objects.ts';
+import type { StateDraft } from './state.ts';
+
+/** The answer to a request: the object, or the error. Equal answers are identical. */
+export type StoreAnswer = ObjectVersion | Error;
+
+interface Applied {
+  readonly to: ObjectVersion | undefined;
+  readonly answer: StoreAnswer;
+}
+
+export const CONFLICT = new ApiError(409, 'Conflict', 'the object has been modified');
+export const NOT_FOUND = new ApiError(404, 'NotFound', 'the object does not exist');
+/** The number of letters that a generated name is made of. */
+const NAME_LETTERS = 27;
+
+/** Returns the "random" bytes of the generated name with this number. They give bbbbb, ccccc and so on. */
+export function generatedNameBytes(number: number): Uint8Array {
+  const bytes = new Uint8Array(GENERATED_NAME_SUFFIX_LENGTH).fill(number % NAME_LETTERS);
+  bytes[0]! += Math.floor(number / NAME_LETTERS) % NAME_LETTERS;
+  bytes[1]! += Math.floor(number / NAME_LETTERS ** 2);
+  return bytes;
+}
+
+export class StoryStore {
+  readonly #pool: ObjectPool;
+  readonly #settle: () => Promise<void>;
+  readonly #isReduced: boolean;
+  readonly #applied = new Map<PooledWrite, Map<ObjectVersion | string, Map<number, Applied>>>();
+  readonly #generated = new Map<PooledWrite, ObjectSlot[]>();
+  readonly #errors = new Map<string, Error>();
+  #fixed: readonly CommittedLogEntry[] = [];
+
+  constructor(pool: ObjectPool, { settle, isReduced }: { settle: () => Promise<void>; isReduced: boolean }) {
+    this.#pool = pool;
+    this.#settle = settle;
+    this.#isReduced = isReduced;
+  }
+
+  /** Creates the namespaces, and the objects that Pods may refer to but that never change. Throws the API's errors. */
+  async createFixed(
+    namespaces: ReadonlySet<string>,
+    objects: readonly { resource: ResourceRef; object: KubeObject }[],
+  ): Promise<void> {
+    const { client, log } = this.#open([], STORY_EPOCH_MS, '00000000-0000-4000-8000-000000000000');
+    await createMissingObjects(client, defaultNamespaceObjects().filter(isDefault), { isChecked: true });
+    const create = (resource: ResourceRef, object: KubeObject, namespace?: string) =>
+      client
+        .create(resource, object, { ...(namespace !== undefined && { namespace }) })
+        .catch((error: unknown) => (isApiError(error, 'AlreadyExists') ? undefined : Promise.reject(error as Error)));
+    for (const name of namespaces)
+      await create(NAMESPACES, { apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
+    for (const { resource, object } of objects) await create(resource, object, object.metadata?.namespace);
+    const account = { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'default' } };
+    for (const name of namespaces) await create(SERVICE_ACCOUNTS, account, name);
+    this.#fixed = log.entries;
+  }
+
+  /** Applies a write to the draft. `isOutdated` says that its `resourceVersion` is old, even if the content is the same. */
+  write(draft: StateDraft, write: PooledWrite, isOutdated = false): StoreAnswer {
+    const slot = write.slot ?? this.generatedSlot(write, this.freeNameNumber(draft, write, []));
+    const { to, answer } = this.outcomeOf(draft, write, { slot, from: draft.stored(slot), isOutdated });
+    if (answer instanceof Error) draft.events?.push({ type: 'refused', write, reason: answer.message });
+    else draft.commit(slot, to);
+    return answer;
+  }
+
+  /** Returns what a write would make of a version, without storing it. */
+  outcomeOf(
+    draft: StateDraft,
+    write: PooledWrite,
+    { slot, from, isOutdated }: { slot: ObjectSlot; from: ObjectVersion | undefined; isOutdated?: boolean },
+  ): Applied {
+    if (from !== undefined && write.requires !== undefined)
+      if (isOutdated === true || write.requires !== from.object.metadata?.resourceVersion)
+        return { to: from, answer: CONFLICT };
+    const { nowMs } = draft.history.facts;
+    const uid = from === undefined ? this.#freeUid(draft, slot) : '';
+    const byVersion = remembered(this.#applied, write, () => new Map<ObjectVersion | string, Map<number, Applied>>());
+    const byTime = remembered(byVersion, from ?? uid, () => new Map<number, Applied>());
+    const known = byTime.get(nowMs);
+    if (known !== undefined) return known;
+    throw new NotLearnedYet(async () => void byTime.set(nowMs, await this.#apply(write, { slot, from, uid, nowMs })));
+  }
+
+  /**
+   * Returns the number of the first generated name to which nothing refers. Real names are random and never return.
+   * Giving one out again is the same for every observer once it is forgotten, and keeps the number of states finite.
+   */
+  freeNameNumber(draft: StateDraft, create: PooledWrite, taken: readonly ObjectSlot[]): number {
+    if (!this.#isReduced) return countName(draft);
+    for (let number = 0; ; number += 1) {
+      const slot = this.generatedSlot(create, number);
+      if (!taken.includes(slot) && !draft.mentions(slot)) return number;
+    }
+  }
+
+  generatedSlot(create: PooledWrite, number: number): ObjectSlot {
+    const { write, lane } = create;
+    assert(write.verb === 'create', 'only a create has no name');
+    const name = (): string =>
+      generateObjectName(write.object.metadata?.generateName ?? '', generatedNameBytes(number));
+    const slots = remembered(this.#generated, create, () => []);
+    return (slots[number] ??= this.#pool.slot(lane, write.namespace, name()));
+  }
+
+  #freeUid(draft: StateDraft, slot: ObjectSlot): string {
+    if (!this.#isReduced) return uidOf(slot, countName(draft));
+    for (let incarnation = 0; ; incarnation += 1) {
+      const uid = uidOf(slot, incarnation);
+      if (!draft.mentions(uid)) return uid;
+    }
+  }
+
+  async #apply(
+    pooled: PooledWrite,
+    { slot, from, uid, nowMs }: { slot: ObjectSlot; from: ObjectVersion | undefined; uid: string; nowMs: number },
+  ): Promise<Applied> {
+    const { client, log } = this.#open(from?.stored.entries ?? this.#fixed, nowMs, uid);
+    const write = structuredClone(pooled.write);
+    if (write.verb === 'create') write.object.metadata = { ...write.object.metadata, name: slot.name };
+    if (pooled.requires !== undefined) conditionOf(write)!.resourceVersion = from?.stored.resourceVersion ?? '1';
+    const [result] = await client.batch([write]);
+    assert(result !== undefined, 'a batch has a result for each write');
+    if (!result.ok) return { to: from, answer: remembered(this.#errors, result.error.message, () => result.error) };
+    if (log.entries.length === (from?.stored.entries ?? this.#fixed).length) return { to: from, answer: from! };
+    const where = slot.namespace === undefined ? {} : { namespace: slot.namespace };
+    const object = await client
+      .get(LANE_RESOURCES[slot.kind], slot.name, where)
+      .catch((error: unknown) => (isApiError(error, 'NotFound') ? undefined : Promise.reject(error as Error)));
+    const serial = this.#isReduced ? 0 : (from?.serial ?? 0) + 1;
+    const to = object && this.#pool.version(slot, object, { entries: log.entries, serial });
+    return { to, answer: to ?? from! };
+  }
+
+  #open(entries: readonly CommittedLogEntry[], nowMs: number, uid: string): { client: Client; log: CommittedLog } {
+    const log = new CommittedLog(entries);
+    const { store } = log;
+    const clock = standingClock(() => nowMs, this.#settle);
+    const random: Random = { bytes: (length) => new Uint8Array(length), below: () => 0, uuid: () => uid };
+    const registry = createRegistry({
+      clock,
+      random,
+      log: createSimLog(clock),
+      proposer: { propose: (transactions) => Promise.resolve(log.commit(transactions)) },
+      reader: { ageMs: () => 0, local: () => store, confirm: () => Promise.resolve(store) },
+      config: { serviceCidr: '10.96.0.0/16' },
+    });
+    return { client: registry.clientFor(API_ONLY_CLUSTER_ADMIN), log };
+  }
+}
+
+const isDefault = ({ metadata }: KubeObject): boolean => metadata?.name === 'default';
+
+function countName(draft: StateDraft): number {
+  draft.history = draft.history.after('name', ({ named }) => ({ named: named + 1 }));
+  return draft.history.facts.named;
+}
+
+/** Returns a clock whose timers never fire. The search decides when time passes. */
+export function standingClock(nowMs: () => number, settle: () => Promise<void>): Clock {
+  const later = (fire: () => void): void => void settle().then(fire);
+  return {
+    wallMs: nowMs,
+    monotonicMs: () => nowMs() - STORY_EPOCH_MS,
+    after: () => ({ cancel: () => undefined }),
+    soon: later,
+    endOfTurn: later,
+  };
+}

@@ -1,0 +1,130 @@
+/** A story of the world `actors`: the objects that exist, what the user does to them, and the faults that may happen. */
+import { HOST_SAFEGUARD_NAMES, type HostSafeguardName } from '#actors/safeguards.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import {
+  enumValidator,
+  integerRangeValidator,
+  listValidator,
+  nonEmptyTextValidator,
+  textValidator,
+} from '#src/base/validators.ts';
+import { recordWithSameValue } from '#src/search/case-fields.ts';
+
+/** The faults that may happen at any step, each with its name in a sentence. Caches may lag in every story. */
+export const ACTOR_FAULTS = {
+  leaderChanges: 'leader change',
+  refusedWrites: 'refused write',
+  lostAnswers: 'lost answer',
+  earlyTimers: 'early timer',
+  crashes: 'container crash',
+  lostPods: 'lost Pod',
+  lostNodes: 'lost node',
+} as const;
+export type ActorFaultCounts = Readonly<Record<keyof typeof ACTOR_FAULTS, number>>;
+export const ACTOR_FAULT_NAMES = Object.keys(ACTOR_FAULTS) as (keyof ActorFaultCounts)[];
+export const NO_ACTOR_FAULTS: ActorFaultCounts = recordWithSameValue(ACTOR_FAULT_NAMES, 0);
+
+/** A step of the user. A `target` is `Kind/name`, and a `patch` is a merge patch as JSON. */
+export type UserStep =
+  | { readonly do: 'apply'; readonly objects: readonly KubeObject[] }
+  | { readonly do: 'patch'; readonly target: string; readonly patch: string }
+  | { readonly do: 'scale'; readonly target: string; readonly replicas: number }
+  | { readonly do: 'image'; readonly target: string; readonly to: string }
+  | { readonly do: 'undo' | 'delete' | 'lose'; readonly target: string };
+
+export interface ActorStory {
+  readonly name: string;
+  /** The objects that exist, and have come to rest, when the search begins. */
+  readonly setup: readonly KubeObject[];
+  /** The user's steps. They happen in this order, each at any moment after the one before. */
+  readonly steps: readonly UserStep[];
+  /** How often each fault may happen at most. */
+  readonly faults: ActorFaultCounts;
+  /** The most changes by which a cache may lag; by default any number. */
+  readonly lag?: number;
+  /** A state with more Pods in the store is judged, but not continued. Without it, some broken controllers have no end. */
+  readonly maxPods?: number;
+  /** The number of nodes, which matters only if one is lost. */
+  readonly nodes: number;
+  /** With `instant`, a Pod is bound and starts in one step, and stops and is removed in one. */
+  readonly pods: 'instant' | 'stepwise';
+  /** The images whose Pods never become ready. */
+  readonly neverReady: readonly string[];
+  readonly without: readonly HostSafeguardName[];
+  /** The guarantees that are not checked. */
+  readonly waive: readonly string[];
+  /** The path of a module with guards, actions and delays (actors/lifecycles.ts). */
+  readonly lifecycle?: string;
+  /** The path of a module with further invariants. */
+  readonly invariants?: string;
+}
+
+export const ACTOR_STORY_DEFAULTS = {
+  setup: [],
+  steps: [],
+  faults: NO_ACTOR_FAULTS,
+  nodes: 2,
+  pods: 'instant',
+  neverReady: [],
+  without: [],
+  waive: [],
+} as const satisfies Partial<ActorStory>;
+
+export const storyNodeName = (index: number): string => `node-${index + 1}`;
+
+export function neverBecomesReady(
+  { neverReady }: ActorStory,
+  spec: { containers?: readonly { image?: string }[] } | undefined,
+): boolean {
+  return (spec?.containers ?? []).some(({ image = '' }) => neverReady.includes(image));
+}
+
+export function describeUserStep(step: UserStep): string {
+  switch (step.do) {
+    case 'apply':
+      return `applies ${step.objects.map(({ kind, metadata }) => `${kind}/${metadata?.name}`).join(', ')}`;
+    case 'patch':
+      return `patches ${step.target} with ${step.patch}`;
+    case 'scale':
+      return `scales ${step.target} to ${step.replicas}`;
+    case 'image':
+      return `sets the image of ${step.target} to ${step.to}`;
+    case 'undo':
+      return `undoes the rollout of ${step.target}`;
+    case 'delete':
+      return `deletes ${step.target}`;
+    case 'lose':
+      return `switches ${step.target} off`;
+  }
+}
+
+/** Describes a story with its bounds. */
+export function describeActorStory({ name, faults, lag, maxPods, without, waive }: ActorStory): string {
+  const counted = ACTOR_FAULT_NAMES.filter((fault) => faults[fault] > 0).map((fault) => {
+    const plural = faults[fault] === 1 ? '' : fault === 'crashes' ? 'es' : 's';
+    return `${faults[fault]} ${ACTOR_FAULTS[fault]}${plural}`;
+  });
+  return [
+    `${name}, with ${lag === undefined ? 'any lag' : `a lag of up to ${lag}`}`,
+    counted.length > 0 ? ` and up to ${counted.join(', ')}` : '',
+    maxPods === undefined ? '' : `, up to ${maxPods} ${maxPods === 1 ? 'Pod' : 'Pods'}`,
+    without.length > 0 ? `, without ${without.join(', ')}` : '',
+    waive.length > 0 ? `, not checking ${waive.join(', ')}` : '',
+  ].join('');
+}
+
+export const storyTargetValidator = textValidator(
+  /^[A-Z][A-Za-z]*\/[^/\s]+$/,
+  'a kind and a name, like Deployment/web',
+);
+export const STORY_FIELD_VALIDATORS = {
+  lag: integerRangeValidator(0, 100),
+  maxPods: integerRangeValidator(1, 100),
+  nodes: integerRangeValidator(2, 5),
+  pods: enumValidator(['instant', 'stepwise']),
+  neverReady: listValidator(nonEmptyTextValidator),
+  without: listValidator(enumValidator(HOST_SAFEGUARD_NAMES)),
+  waive: listValidator(nonEmptyTextValidator),
+};
+export const faultCountValidator = integerRangeValidator(0, 10);
+export const storyReplicasValidator = integerRangeValidator(0, 20);

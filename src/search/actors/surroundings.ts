@@ -1,0 +1,223 @@
+/**
+ * The models around the controllers: the scheduler, the kubelets and the garbage collector. They read the store itself,
+ * and write through the real registry. The status of a Pod comes from its production machines (kubelet.ts).
+ * test/search/actors/conformance.sim.test.ts checks that whole simulated nodes do nothing that is missing here.
+ */
+import { COMPLETION_INDEX_KEY, JOB_TRACKING_FINALIZER } from '#actors/job/pods.ts';
+import { controllerOf, type KubeObject, type OwnerReference } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { isPodBeingDeleted, isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
+import { OUT_OF_SERVICE_TAINT } from '#src/api/well-known.ts';
+import type { Write } from '#src/client/client.ts';
+import { type KubeletEvent, type KubeletMachines, podStatusAfter } from './kubelet.ts';
+import {
+  LANE_KINDS,
+  LANE_RESOURCES,
+  type LaneKind,
+  NODE_LANE,
+  type ObjectPool,
+  type ObjectSlot,
+  type ObjectVersion,
+  POD_LANE,
+  type PooledWrite,
+  remembered,
+} from './objects.ts';
+import type { ActorsState, StateDraft } from './state.ts';
+import { type ActorStep, type PossibleStep, processOf } from './steps.ts';
+import type { StoryStore } from './store.ts';
+import { type ActorStory, neverBecomesReady, storyNodeName } from './story.ts';
+
+const FOREGROUND_FINALIZER = 'foregroundDeletion';
+
+type PodAction = 'bind' | KubeletEvent | 'remove';
+
+export class StorySurroundings {
+  readonly #pool: ObjectPool;
+  readonly #store: StoryStore;
+  readonly #story: ActorStory;
+  readonly #machines: KubeletMachines;
+  readonly #wake: (draft: StateDraft, slot: ObjectSlot) => void;
+  readonly #writes = new Map<ObjectVersion, Map<string, PooledWrite>>();
+
+  constructor(setup: {
+    pool: ObjectPool;
+    store: StoryStore;
+    story: ActorStory;
+    machines: KubeletMachines;
+    wake: (draft: StateDraft, slot: ObjectSlot) => void;
+  }) {
+    this.#pool = setup.pool;
+    this.#store = setup.store;
+    this.#story = setup.story;
+    this.#machines = setup.machines;
+    this.#wake = setup.wake;
+  }
+
+  addSteps(state: StateDraft, steps: PossibleStep[]): void {
+    const { faults, lostNodes } = state.history.facts;
+    for (const version of state.lanes[POD_LANE]!.store.versions) this.#addPodSteps(state, version, steps);
+    for (const { store } of state.lanes)
+      for (const version of store.versions) this.#addCollection(state, version, steps);
+    if (faults.lostNodes >= this.#story.faults.lostNodes) return;
+    const live = state.lanes[NODE_LANE]!.store.versions.filter(({ slot }) => !(slot.name in lostNodes));
+    for (const { slot } of live.length > 1 ? live : []) {
+      const take = (to: StateDraft): void => {
+        to.history = to.history.afterFault('lostNodes');
+        this.loseNode(to, slot);
+      };
+      steps.push({ step: { do: 'lose-node', of: slot.title }, process: undefined, take });
+    }
+  }
+
+  loseNode(draft: StateDraft, node: ObjectSlot): void {
+    const pods = podsOn(draft, node.name).length;
+    draft.history = draft.history
+      .after(`lose ${node.name}`, ({ lostNodes, nowMs }) => ({ lostNodes: { [node.name]: nowMs, ...lostNodes } }))
+      .afterDisturbing(Math.max(1, pods));
+    // This starts the timer of the grace period, which the model does not keep for a live node.
+    this.#wake(draft, node);
+  }
+
+  #addPodSteps(state: StateDraft, version: ObjectVersion, steps: PossibleStep[]): void {
+    const { slot } = version;
+    const pod = version.object as Pod;
+    const { faults, lostNodes } = state.history.facts;
+    const isStepwise = this.#story.pods === 'stepwise';
+    const add = (name: ActorStep['do'], actions: PodAction[], fault?: 'crashes' | 'lostPods'): void => {
+      const take = (to: StateDraft): void => {
+        if (fault !== undefined) to.history = to.history.afterFault(fault).afterDisturbing(1);
+        this.#act(to, version, actions);
+      };
+      const process = fault === undefined ? processOf(slot, 'surroundings') : undefined;
+      steps.push({ step: { do: name, of: slot.title }, process, take });
+    };
+    const node = pod.spec?.nodeName;
+    if (node === undefined) {
+      const chosen = isPodBeingDeleted(pod) ? undefined : chooseNode(state);
+      if (chosen === undefined) return;
+      return isStepwise || chosen in lostNodes ? add('bind', ['bind']) : add('start', ['bind', 'start']);
+    }
+    if (node in lostNodes) return;
+    if (isPodBeingDeleted(pod)) {
+      if (!isPodTerminal(pod)) add('stop', isStepwise ? ['stop'] : ['stop', 'remove']);
+      else if (pod.metadata.deletionGracePeriodSeconds !== 0) add('remove', ['remove']);
+      return;
+    }
+    if (isPodTerminal(pod)) return;
+    if (pod.status?.containerStatuses?.[0]?.state?.running === undefined) return add('start', ['start']);
+    if (!isPodReady(pod)) return;
+    if (pod.spec?.restartPolicy !== 'Always') add('finish', ['finish']);
+    if (faults.crashes < this.#story.faults.crashes) add('crash', ['crash'], 'crashes');
+    if (faults.lostPods < this.#story.faults.lostPods) add('lose-pod', ['stop', 'remove'], 'lostPods');
+  }
+
+  /** Applies the writes of one step as one change, so that no cache sees the versions between them. */
+  #act(draft: StateDraft, version: ObjectVersion, actions: readonly PodAction[]): void {
+    const { slot, object } = version;
+    const { nowMs } = draft.history.facts;
+    let from: ObjectVersion | undefined = version;
+    for (const action of actions) {
+      const pod = from!.object as Pod;
+      if (action === 'remove' && !isPodTerminal(pod)) break;
+      if (action === 'remove') notePodRemoval(draft, from!);
+      const node = action === 'bind' ? chooseNode(draft)! : '';
+      const isReady = !neverBecomesReady(this.#story, pod.spec);
+      const write = this.#writeOf(from!, `${action} ${node} ${nowMs}`, () =>
+        podWrite(action, pod, { node, nowMs, isReady, machines: this.#machines }),
+      );
+      const { to, answer } = this.#store.outcomeOf(draft, write, { slot, from });
+      if (answer instanceof Error) throw answer;
+      from = to;
+    }
+    draft.commit(slot, from);
+    const job = actions[0] === 'finish' ? controllerOf(object) : undefined;
+    if (job?.kind !== 'Job') return;
+    const index = object.metadata?.annotations?.[COMPLETION_INDEX_KEY] ?? '';
+    draft.history = draft.history.after(`complete ${job.uid} ${index}`, ({ completions }) => ({
+      completions: { ...completions, [job.uid]: [...(completions[job.uid] ?? []), index].sort() },
+    }));
+  }
+
+  /** The garbage collector, and the loop that releases the Pods of a deleted Job. */
+  #addCollection(state: StateDraft, version: ObjectVersion, steps: PossibleStep[]): void {
+    const { slot, object } = version;
+    const { ownerReferences = [], finalizers = [], deletionTimestamp, uid } = object.metadata ?? {};
+    const isOwned = ownerReferences.length === 0 || ownerReferences.some((owner) => keepsDependents(state, owner));
+    let finalizer: string | undefined;
+    if (deletionTimestamp === undefined) {
+      if (isOwned) return;
+    } else if (finalizers.includes(FOREGROUND_FINALIZER) && !hasDependents(state, uid))
+      finalizer = FOREGROUND_FINALIZER;
+    else if (finalizers.includes(JOB_TRACKING_FINALIZER) && !ownerReferences.some((owner) => findOwner(state, owner)))
+      finalizer = JOB_TRACKING_FINALIZER;
+    else return;
+    const take = (to: StateDraft): void => {
+      const where = { resource: LANE_RESOURCES[slot.kind], namespace: slot.namespace, name: slot.name };
+      const body = { metadata: { finalizers: finalizers.filter((one) => one !== finalizer) } };
+      const write = this.#writeOf(version, `collect ${finalizer}`, () =>
+        finalizer === undefined
+          ? { verb: 'delete', ...where }
+          : { verb: 'patch', ...where, patch: { type: 'merge', body } },
+      );
+      const answer = this.#store.write(to, write);
+      if (answer instanceof Error) throw answer;
+    };
+    steps.push({ step: { do: 'collect', of: slot.title }, process: processOf(slot, 'surroundings'), take });
+  }
+
+  #writeOf(version: ObjectVersion, label: string, build: () => Write): PooledWrite {
+    const writes = remembered(this.#writes, version, () => new Map<string, PooledWrite>());
+    return remembered(writes, label, () => this.#pool.write(build()));
+  }
+}
+
+function findOwner({ lanes }: ActorsState, { kind, uid }: OwnerReference): KubeObject | undefined {
+  const { versions = [] } = lanes[LANE_KINDS.indexOf(kind as LaneKind)]?.store ?? {};
+  return versions.find(({ object }) => object.metadata?.uid === uid)?.object;
+}
+
+function keepsDependents(state: ActorsState, reference: OwnerReference): boolean {
+  const owner = findOwner(state, reference);
+  return owner !== undefined && owner.metadata?.finalizers?.includes(FOREGROUND_FINALIZER) !== true;
+}
+
+const hasDependents = ({ lanes }: ActorsState, uid: string | undefined): boolean =>
+  lanes.some(({ store }) => store.versions.some(({ object }) => controllerOf(object)?.uid === uid));
+
+const podsOn = ({ lanes }: ActorsState, node: string): ObjectVersion[] =>
+  lanes[POD_LANE]!.store.versions.filter(({ object }) => (object as Pod).spec?.nodeName === node);
+
+/** Returns the node without taints that has the fewest Pods. A story in which no node is lost has no Node objects. */
+function chooseNode(state: ActorsState): string | undefined {
+  const { versions } = state.lanes[NODE_LANE]!.store;
+  if (versions.length === 0) return storyNodeName(0);
+  const open = versions.filter(({ object }) => ((object as Node).spec?.taints ?? []).length === 0);
+  return open.map(({ slot }) => slot.name).sort((a, b) => podsOn(state, a).length - podsOn(state, b).length)[0];
+}
+
+/** Returns true unless a kubelet has reported the Pod's end, or an administrator has vouched that its node is off. */
+function mayStillRun({ lanes }: ActorsState, pod: Pod): boolean {
+  const name = pod.spec?.nodeName;
+  const node = lanes[NODE_LANE]!.store.versions.find(({ slot }) => slot.name === name)?.object as Node | undefined;
+  if (name === undefined || node?.spec?.taints?.some(({ key }) => key === OUT_OF_SERVICE_TAINT) === true) return false;
+  // The phase proves nothing, since a controller sets it to Failed before it removes a Pod.
+  return pod.status?.containerStatuses?.[0]?.state?.terminated === undefined;
+}
+
+/** Records that a Pod has left the store, if its containers may still run. */
+export function notePodRemoval(draft: StateDraft, { slot, object }: ObjectVersion): void {
+  if (!mayStillRun(draft, object as Pod)) return;
+  draft.history = draft.history.after(`abandon ${slot.key}`, ({ abandoned }) => ({
+    abandoned: [...new Set([...abandoned, slot.key])].sort(),
+  }));
+}
+
+function podWrite(action: PodAction, pod: Pod, at: Parameters<typeof podStatusAfter>[2] & { node: string }): Write {
+  const { namespace, name = '', uid = '' } = pod.metadata;
+  if (action === 'bind') return { verb: 'bind', namespace, name, uid, node: at.node };
+  const where = { resource: LANE_RESOURCES.Pod, namespace, name };
+  if (action === 'remove') return { verb: 'delete', ...where, options: { gracePeriodSeconds: 0 } };
+  const body = { status: podStatusAfter(pod, action, at) };
+  return { verb: 'patch', ...where, subresource: 'status', patch: { type: 'strategic', body } };
+}

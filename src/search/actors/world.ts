@@ -1,0 +1,48 @@
+/**
+ * The world `actors`: the controllers of Deployments, ReplicaSets, StatefulSets, Jobs, Services and Nodes, with caches that
+ * lag, writes that fail, and leaders that change. Small stories are searched exhaustively, larger ones are sampled.
+ * Read next: model.ts (the graph of a story), story.ts, docs/checking-controllers.md.
+ */
+import type { SearchableSimWorld } from '#src/search/world.ts';
+import { drawActorStory } from './draw.ts';
+import { LEADER_MARKS } from './leader.ts';
+import { StoryModel, type StoryModelOptions } from './model.ts';
+import { StoryRun } from './run.ts';
+import type { ActorStep } from './steps.ts';
+import { ACTOR_FAULT_NAMES, type ActorStory, describeActorStory } from './story.ts';
+
+export interface ActorsWorldOptions extends Omit<StoryModelOptions, 'mark'> {
+  /** The stories of the exhaustive search. */
+  readonly stories: readonly ActorStory[];
+  /** If true, the guided search samples `stories` too, instead of drawing its own. */
+  readonly samplesStories?: boolean;
+}
+
+export interface ActorsSimWorld extends SearchableSimWorld<ActorStory, ActorStep> {
+  begin(story: ActorStory, mark: (name: string) => void): Promise<StoryRun>;
+}
+
+export function createActorsSimWorld(options: ActorsWorldOptions): ActorsSimWorld {
+  const { stories, samplesStories = false } = options;
+  /** What a model has learned serves all runs of its story. */
+  const models = new WeakMap<ActorStory, Promise<StoryModel>>();
+  return {
+    name: 'actors',
+    marks: LEADER_MARKS,
+    stepsPerSetup: 2500,
+    drawSetup: (prng) => (samplesStories ? { ...stories[prng.below(stories.length)]! } : drawActorStory(prng)),
+    async begin(story, mark) {
+      if (!models.has(story)) models.set(story, StoryModel.create(story, options));
+      const model = await models.get(story)!;
+      model.mark = mark;
+      return new StoryRun(model);
+    },
+    describe: describeActorStory,
+    simpler: (story) =>
+      ACTOR_FAULT_NAMES.filter((fault) => story.faults[fault] > 0).map((fault) => ({
+        ...story,
+        faults: { ...story.faults, [fault]: 0 },
+      })),
+    graph: { setups: stories, begin: (story, mark) => StoryModel.create(story, { ...options, mark }) },
+  };
+}

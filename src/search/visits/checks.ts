@@ -1,0 +1,107 @@
+/** The guarantees of the world `visits`. They read only the texts that a person gets, and the truth of the model. */
+import { assertGuarantee } from '#src/search/modelled.ts';
+import { SIM_SITE_PASSWORD, type SimApplications, type SimSite } from './applications.ts';
+
+export const VISIT_RULES = {
+  told: 'A lasting outage is told',
+  once: 'An outage is told once',
+  allClear: 'No all-clear while a site fails',
+  quiet: 'No message about what is healthy',
+  secret: 'No Secret in a message',
+  ended: 'What was told is resolved',
+};
+
+const TOLD_WITHIN_MS = 5 * 60_000;
+/** An all-clear rests on a request of the last half minute, and cannot know what has happened since. */
+const UNSEEN_MS = 35_000;
+/** A message may arrive this long after its reason has ended: a hanging visit must time out before the next begins. */
+const LATE_MS = 60_000;
+/** A reboot, and the maintenance of a drained node, take less than this. */
+const NODE_AWAY_MS = { lost: 150_000, drained: 50 * 60_000 };
+
+interface Watched {
+  failingSinceMs?: number | undefined;
+  /** When a request would last have failed, and when a Pod last could not start. */
+  failedMs: number;
+  flawedMs: number;
+  isTold: boolean;
+}
+
+export class SimVisitChecks {
+  readonly #model: SimApplications;
+  readonly #nowMs: () => number;
+  readonly #sites: Map<SimSite, Watched>;
+  /** When each node was last away for long enough to be told. */
+  readonly #awayMs = new Map<string, number>();
+  readonly #open = new Set<string>();
+  readonly #texts: string[] = [];
+
+  constructor(model: SimApplications, nowMs: () => number) {
+    this.#model = model;
+    this.#nowMs = nowMs;
+    this.#sites = new Map(model.sites.map((site) => [site, { failedMs: 0, flawedMs: 0, isTold: false }]));
+  }
+
+  /** Takes a message. It is judged at the next `check`, since the sender would take an error for a refusal. */
+  receive(text: string): void {
+    this.#texts.push(text);
+  }
+
+  /** Call this after each change of the model. Returns the headlines that have come. @throws BrokenGuarantee. */
+  check(): string[] {
+    const nowMs = this.#nowMs();
+    for (const [site, watched] of this.#sites) {
+      const isFailing = this.#model.isFailing(site);
+      watched.failingSinceMs = isFailing ? (watched.failingSinceMs ?? nowMs) : undefined;
+      if (isFailing) watched.failedMs = nowMs;
+      if (site.version.cannotStart) watched.flawedMs = nowMs;
+    }
+    for (const { name, downSinceMs = nowMs, isCordoned } of this.#model.nodes)
+      if (nowMs - downSinceMs >= NODE_AWAY_MS[isCordoned ? 'drained' : 'lost']) this.#awayMs.set(name, nowMs);
+    const headlines = this.#texts.splice(0).flatMap((text) => {
+      assertGuarantee(!text.includes(SIM_SITE_PASSWORD), VISIT_RULES.secret, text);
+      return text.match(/^(?:PROBLEM|RESOLVED) .*/gm) ?? [];
+    });
+    for (const headline of headlines) this.#judge(headline);
+    for (const [{ host }, { failingSinceMs = nowMs, isTold }] of this.#sites)
+      assertGuarantee(
+        isTold || nowMs - failingSinceMs <= TOLD_WITHIN_MS,
+        VISIT_RULES.told,
+        `${host} has failed for five minutes, and nobody knows`,
+      );
+    return headlines;
+  }
+
+  #judge(headline: string): void {
+    const nowMs = this.#nowMs();
+    const isBeginning = headline.startsWith('PROBLEM');
+    const [, subject = ''] = /^\w+ (\S+\.example|[^:]*)/.exec(headline) ?? [];
+    assertGuarantee(this.#open.has(subject) !== isBeginning, VISIT_RULES.once, `it comes again: ${headline}`);
+    if (isBeginning) this.#open.add(subject);
+    else this.#open.delete(subject);
+    const [site, watched] = [...this.#sites].find(([{ name }]) => subject.includes(name)) ?? [];
+    const isOutage = subject === site?.host;
+    if (watched !== undefined && isOutage) watched.isTold = isBeginning;
+    if (!isBeginning) {
+      const failingMs = isOutage ? nowMs - (watched?.failingSinceMs ?? nowMs) : 0;
+      assertGuarantee(
+        failingMs <= UNSEEN_MS,
+        VISIT_RULES.allClear,
+        `after ${failingMs / 1000} s of failures: ${headline}`,
+      );
+      return;
+    }
+    const ofSite = watched && (isOutage ? watched.failedMs : watched.flawedMs);
+    const reasonMs = ofSite ?? this.#awayMs.get(subject.replace('Node ', '')) ?? 0;
+    assertGuarantee(nowMs - reasonMs <= LATE_MS, VISIT_RULES.quiet, `nothing of the kind is wrong: ${headline}`);
+  }
+
+  get hasOpen(): boolean {
+    return this.#open.size > 0;
+  }
+
+  /** Call this long after everything has healed. */
+  requireAllResolved(): void {
+    assertGuarantee(this.#open.size === 0, VISIT_RULES.ended, `still open: ${[...this.#open].join(', ')}`);
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * Makes work take time in an experiment: each simulated process has one queue, which its messages and requests share.
+ * Timers and the disk do not wait in it, but whatever they cause to be sent does.
+ */
+import { assert } from '#src/base/fault.ts';
+import type { WorkCosts } from '#src/sim/work-costs.ts';
+import type { SimWorld } from './clock.ts';
+
+export class ProcessWork {
+  readonly #costs: WorkCosts;
+  readonly #queues: ReadonlyMap<string, ProcessQueue>;
+
+  /** `names` are the processes whose work takes time. */
+  constructor(world: SimWorld, costs: WorkCosts, names: readonly string[]) {
+    this.#costs = costs;
+    this.#queues = new Map(names.map((name) => [name, new ProcessQueue(world)]));
+  }
+
+  /** Returns true if messages between these two cost anything. A client's traffic is part of its request. */
+  covers(from: string, to: string): boolean {
+    return from !== to && this.#queues.has(from) && this.#queues.has(to);
+  }
+
+  /** Charges the sender of a message, and returns the time until the message leaves. */
+  send(name: string, bytes: number): number {
+    return this.#queueOf(name).spend(this.#costs.messageMs + this.#bytesMs(bytes));
+  }
+
+  /** Charges the receiver of a message, and calls `deliver` when its turn has come. */
+  receive(name: string, bytes: number, deliver: () => void): void {
+    this.#queueOf(name).take(this.#costs.messageMs + this.#bytesMs(bytes), deliver);
+  }
+
+  /** Charges the member that gets `count` requests with values of `bytes` in all, and calls `begin` when it is their turn. */
+  request(name: string, { count, bytes }: { count: number; bytes: number }, begin: () => void): void {
+    this.#queueOf(name).take(count * this.#costs.requestMs + this.#bytesMs(bytes), begin);
+  }
+
+  /** Returns the time that each process has worked so far. */
+  busyMs(): number[] {
+    return [...this.#queues.values()].map(({ busyMs }) => busyMs);
+  }
+
+  #bytesMs(bytes: number): number {
+    return (bytes / 1000) * this.#costs.kilobyteMs;
+  }
+
+  #queueOf(name: string): ProcessQueue {
+    const queue = this.#queues.get(name);
+    assert(queue !== undefined, `${name} is no process of this experiment`);
+    return queue;
+  }
+}
+
+/**
+ * The queue of one process. It works in turns, as an event loop does: a turn takes everything that waits, and hands it
+ * to the process in one event at its end. The process then sends one batch for all of it. A queue that handed its items
+ * over one by one would make a leader send one append for each write, however busy it is, and the ceiling of
+ * throughput would fall with the number of members much faster than on real nodes.
+ */
+class ProcessQueue {
+  readonly #world: SimWorld;
+  /** The time at which all work that was begun is done. */
+  #freeMs = 0;
+  #waiting: { costMs: number; deliver: () => void }[] = [];
+  #isInTurn = false;
+  busyMs = 0;
+
+  constructor(world: SimWorld) {
+    this.#world = world;
+  }
+
+  /** Adds work that the process has already decided on, and returns the time until it is done. */
+  spend(costMs: number): number {
+    const nowMs = this.#world.nowMs();
+    this.#freeMs = Math.max(nowMs, this.#freeMs) + costMs;
+    this.busyMs += costMs;
+    return this.#freeMs - nowMs;
+  }
+
+  take(costMs: number, deliver: () => void): void {
+    this.#waiting.push({ costMs, deliver });
+    this.#turnLater();
+  }
+
+  #turnLater(): void {
+    if (this.#isInTurn || this.#waiting.length === 0) return;
+    this.#isInTurn = true;
+    // Two steps, because the process sends at the end of the present event, and the next turn begins after that work.
+    this.#world.after(0, () => this.#world.after(this.spend(0), () => this.#turn()));
+  }
+
+  #turn(): void {
+    const items = this.#waiting;
+    this.#waiting = [];
+    this.#world.after(this.spend(items.reduce((sum, { costMs }) => sum + costMs, 0)), () => {
+      for (const { deliver } of items) deliver();
+      this.#isInTurn = false;
+      this.#turnLater();
+    });
+  }
+}

@@ -1,0 +1,28 @@
+import test from 'ava';
+import { type Finding, IncidentTracker } from '#src/health/notifications/incidents.ts';
+
+const outage = (state: string, cause: string): Finding => ({
+  key: 'shop down',
+  text: { labels: { alertname: state }, summary: `Deployment web/shop: ${state}`, cause },
+  affects: [],
+  sinceMs: 0,
+  delays: 0,
+  type: 'outage',
+});
+
+function textsAfter(...surveys: Finding[]): Finding['text'][] {
+  const tracker = new IncidentTracker();
+  for (const finding of surveys) tracker.take({ findings: [finding], unknown: [], nowMs: 0, elapsedMs: 0, delayMs: 1 });
+  return tracker.incidents().map(({ text }) => text);
+}
+
+test('an open outage names its new cause, under the labels that its receivers know', (t) => {
+  t.deepEqual(textsAfter(outage('NoImage', 'no such tag'), outage('CrashLoop', 'exited with 1')), [
+    { labels: { alertname: 'NoImage' }, summary: 'Deployment web/shop: CrashLoop', cause: 'exited with 1' },
+  ]);
+});
+
+test('an open outage keeps its text while only the details of its cause change', (t) => {
+  const first = outage('CrashLoop', '3 restarts');
+  t.deepEqual(textsAfter(first, outage('CrashLoop', '4 restarts')), [first.text]);
+});

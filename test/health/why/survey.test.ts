@@ -1,0 +1,498 @@
+/** Tests of the diagnoses of all objects, for the cases that the catalogue of mistakes cannot make on real nodes. */
+import test from 'ava';
+import { NODE_PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { REDIRECT_LOOP, type RouteAnswers } from '#src/network/ingress/recent-answers.ts';
+import type { VisitResult } from '#src/network/ingress/visits/visits.ts';
+import { formatWhyCommandOutput } from '#src/health/why/print.ts';
+import { diagnoseAllObjects } from '#src/health/why/survey.ts';
+import { explainWhyWaiting } from '#src/health/why/why.ts';
+import { type RecordedCluster, sourcesOfRecording } from '#test/support/recorded-cluster.ts';
+
+const NOW = Date.parse('2026-12-21T10:00:00Z');
+const OLD = '2026-12-21T09:00:00Z';
+const LATELY = '2026-12-21T09:30:00Z';
+const DAY_MS = 86_400_000;
+const namespace = 'shop';
+
+const survey = (objects: RecordedCluster['objects'], more: Partial<RecordedCluster> = {}, forbidden: string[] = []) =>
+  diagnoseAllObjects(sourcesOfRecording({ nowMs: NOW, objects, ...more }, forbidden), { namespace: '' });
+
+const named = (name: string, kind?: string, owner = '') => ({
+  name,
+  namespace,
+  uid: name,
+  creationTimestamp: OLD,
+  ...(kind && { ownerReferences: [{ apiVersion: 'apps/v1', kind, name: owner, uid: owner, controller: true }] }),
+});
+const workload = {
+  deployments: [{ metadata: named('web'), spec: { replicas: 0 } }],
+  replicasets: [{ metadata: named('web-1', 'Deployment', 'web'), spec: { replicas: 3 } }],
+};
+
+function pod(name: string, parts: Partial<Pod>): Pod {
+  const metadata = { ...named(name, 'ReplicaSet', 'web-1'), labels: { app: 'web' } };
+  return { metadata, spec: { nodeName: 'n1', restartPolicy: 'Always', containers: [{ name: 'web' }] }, ...parts };
+}
+const container = { name: 'web', ready: false, restartCount: 0, image: '', imageID: '' };
+const waiting = (reason: string, message: string): Pod['status'] => ({
+  phase: 'Pending',
+  containerStatuses: [{ ...container, state: { waiting: { reason, message } } }],
+});
+const READY = [{ type: 'Ready', status: 'True', lastTransitionTime: OLD }];
+
+test("a Deployment's Pods that fail for the same reason are one problem", async (t) => {
+  const reasons = ['ImagePullBackOff', 'ErrImagePull', 'ImagePullBackOff'];
+  const pods = reasons.map((reason, at) => pod(`p${at}`, { status: waiting(reason, 'no such image') }));
+  const found = await survey({ ...workload, pods });
+  t.is(found.length, 1);
+  t.like(found[0], { severity: 'bad', kind: 'Deployment', name: 'web', state: 'ImagePullBackOff', pods: 3 });
+  t.is(found[0]?.reason, 'container web: no such image');
+});
+
+test('a Pod that is starting, finished or ready is no problem', async (t) => {
+  const pods = [
+    pod('starts', { status: waiting('ContainerCreating', '') }),
+    pod('ready', { status: { phase: 'Running', conditions: READY } }),
+    pod('done', { status: { phase: 'Succeeded' } }),
+  ].map((one) => ({ ...one, metadata: { ...one.metadata, creationTimestamp: '2026-12-21T09:59:40Z' } }));
+  t.deepEqual(await survey({ pods }), []);
+});
+
+test('a Pod that no scheduler handles is a problem after 30 seconds, and a gated Pod is a warning', async (t) => {
+  const pods = [
+    { metadata: named('lonely'), spec: { schedulerName: 'defualt-scheduler', containers: [] } },
+    { metadata: named('gated'), spec: { schedulingGates: [{ name: 'later' }], containers: [] } },
+  ];
+  t.deepEqual(
+    (await survey({ pods })).map(({ name, severity, state, reason }) => [name, severity, state, reason]),
+    [
+      ['lonely', 'bad', 'NotScheduled', 'it waits for a scheduler named defualt-scheduler, which has not picked it up'],
+      ['gated', 'wait', 'SchedulingGated', 'it waits for its scheduling gates later'],
+    ],
+  );
+  t.deepEqual(await survey({ pods: pods.slice(0, 1) }, { nowMs: Date.parse(OLD) + 20_000 }), []);
+});
+
+test('a cordoned node is a warning since it was cordoned', async (t) => {
+  const taints = [{ key: 'node.kubernetes.io/unschedulable', effect: 'NoSchedule', timeAdded: LATELY }];
+  const nodes = [{ metadata: { name: 'n1' }, spec: { unschedulable: true, taints }, status: { conditions: READY } }];
+  t.like(await survey({ nodes }), [{ state: 'Cordoned', severity: 'wait', sinceMs: Date.parse(LATELY) }]);
+});
+
+test('a silent node comes first, and is the one cause of the Pods that it keeps from being ready', async (t) => {
+  const conditions = [{ type: 'Ready', status: 'Unknown', message: 'no word since 09:58', lastTransitionTime: OLD }];
+  const nodes = [{ metadata: { name: 'n2' }, status: { conditions } }];
+  const pods = [
+    pod('a', { status: waiting('ErrImagePull', 'x') }),
+    pod('b', { spec: { nodeName: 'n2', containers: [] }, status: { phase: 'Running' } }),
+  ];
+  const found = await survey({ nodes, pods });
+  t.like(found, [{ kind: 'Node', name: 'n2', state: 'Silent', reason: 'no word since 09:58' }, { name: 'a' }]);
+  t.is(found.length, 2);
+  t.true(found[0]?.affects.some(({ name }) => name === 'b'));
+});
+
+test("a node's long problem is shown in full, including the suggested command at its end", async (t) => {
+  const cause = `${'a long cause; '.repeat(60)}its Pods: 'kubectl get pods -n shop'`;
+  const problems = JSON.stringify([{ part: 'elections', sinceMs: NOW, cause, effect: 'Requests wait.' }]);
+  const metadata = { name: 'n1', annotations: { [NODE_PROBLEMS_ANNOTATION]: problems } };
+  const nodes = [{ metadata, status: { conditions: READY } }];
+  t.like(await survey({ nodes }), [{ reason: `elections: ${cause}. Requests wait.` }]);
+});
+
+test('an autoscaler that gets no metrics is a problem, and one at its maximum a warning', async (t) => {
+  const scaler = (name: string, type: string, status: string, reason: string) => ({
+    metadata: named(name),
+    status: { conditions: [{ type, status, reason, message: reason }] },
+  });
+  const horizontalpodautoscalers = [
+    scaler('blind', 'ScalingActive', 'False', 'FailedGetResourceMetric'),
+    scaler('off', 'ScalingActive', 'False', 'ScalingDisabled'),
+    scaler('full', 'ScalingLimited', 'True', 'TooManyReplicas'),
+  ];
+  t.deepEqual(
+    (await survey({ horizontalpodautoscalers })).map(({ name, state }) => `${name} ${state}`),
+    ['blind NotScaling', 'full AtMaximum'],
+  );
+});
+
+test("a CronJob's failed run is one problem, until a later run succeeds", async (t) => {
+  const job = (name: string, type: string, creationTimestamp: string) => ({
+    metadata: { ...named(name, 'CronJob', 'nightly'), creationTimestamp },
+    status: { conditions: [{ type, status: 'True' }] },
+  });
+  const containerStatuses = [{ ...container, state: { terminated: { exitCode: 3 } } }];
+  const failed = { metadata: named('run-a', 'Job', 'run'), spec: {}, status: { phase: 'Failed', containerStatuses } };
+  const objects = { cronjobs: [{ metadata: named('nightly') }], jobs: [job('run', 'Failed', OLD)], pods: [failed] };
+  const found = await survey(objects);
+  t.is(found.length, 1);
+  t.like(found[0], { kind: 'CronJob', name: 'nightly', reason: 'container web exited with code 3 (Error)' });
+  t.deepEqual(await survey({ ...objects, jobs: [...objects.jobs, job('next', 'Complete', LATELY)] }), []);
+});
+
+test('a firing alert counts, unless its object already has a diagnosis', async (t) => {
+  const alert = (alertname: string, labels: Record<string, string>) => ({
+    labels: { alertname, severity: 'critical', ...labels },
+    summary: alertname,
+    sinceMs: NOW,
+  });
+  const alerts = [
+    alert('ContainerCrashLoops', { namespace, pod: 'a' }),
+    alert('SlowOrders', { namespace, deployment: 'orders' }),
+    alert('Watchdog', { severity: 'none' }),
+    alert('BackupIsOld', { severity: 'warning' }),
+  ];
+  const objects = {
+    pods: [pod('a', { status: waiting('ErrImagePull', 'x') })],
+    deployments: [{ metadata: named('orders'), spec: { replicas: 0 } }],
+  };
+  t.deepEqual(
+    (await survey(objects, { alerts })).map(
+      ({ severity, kind, name, state }) => `${severity} ${kind}/${name} ${state}`,
+    ),
+    ['bad Deployment/orders SlowOrders', 'bad Pod/a ImagePullBackOff', 'wait Alert/BackupIsOld BackupIsOld'],
+  );
+  const asked = { type: 'deployment', namespace, name: 'orders' };
+  t.is(
+    (await explainWhyWaiting(sourcesOfRecording({ nowMs: NOW, objects, alerts }), asked)).diagnosis?.state,
+    'SlowOrders',
+  );
+});
+
+test("a crashed container's log is quoted without terminal codes, and only to a user who may read it", async (t) => {
+  const crashed = { ...container, state: { waiting: { reason: 'CrashLoopBackOff' } } };
+  const containerStatuses = [{ ...crashed, lastState: { terminated: { exitCode: 1 } } }];
+  const objects = { pods: [pod('a', { status: { phase: 'Running', containerStatuses } })] };
+  const more = { pods: { a: { logs: { 'web ended': ['\u001b[31mtoken c4nary\u0007'] } } } };
+  t.deepEqual((await survey(objects, more))[0]?.lines, ['token c4nary']);
+  t.is((await survey(objects, more))[0]?.reasonWithoutOutput, 'container web exited with code 1 (Error)');
+  t.notRegex(JSON.stringify(await survey(objects, more, ['pods/log'])), /c4nary/);
+});
+
+const ingressOf = (name: string, more: object = {}) => {
+  const paths = [{ path: '/', pathType: 'Prefix', backend: { service: { name: 'web', port: { number: 80 } } } }];
+  return {
+    metadata: named(name),
+    spec: { ingressClassName: 'kontiki', rules: [{ host: `${name}.example`, http: { paths } }], ...more },
+    status: { loadBalancer: { ingress: [{ ip: '192.0.2.1' }] } },
+  };
+};
+const site = {
+  ingresses: [ingressOf('shop')],
+  services: [{ metadata: named('web'), spec: { selector: { app: 'web' }, ports: [{ port: 80, protocol: 'TCP' }] } }],
+  endpointslices: [
+    {
+      metadata: { ...named('web-a'), labels: { 'kubernetes.io/service-name': 'web' } },
+      addressType: 'IPv4',
+      endpoints: [{ addresses: ['10.0.0.1'] }],
+      ports: [{ port: 80, protocol: 'TCP' }],
+    },
+  ],
+  pods: [pod('a', { status: { phase: 'Running', podIP: '10.0.0.1', conditions: READY } })],
+};
+
+/** The record of one proxy whose last answers had these statuses, the newest first and one a second. */
+function answered(statuses: number[], { agoMs = 0, endpoint = '10.0.0.1:80' } = {}): RouteAnswers {
+  const recent = statuses.map((status, at) => ({ status, agoMs: agoMs + at * 1000 }));
+  const errors = recent.filter(({ status }, at) => status >= 400 && statuses.indexOf(status) === at);
+  const rule = { kind: 'Ingress', name: 'shop', host: 'shop.example', path: '' };
+  return { ...rule, recent, errors: errors.map((one) => ({ ...one, path: '/', endpoint })) };
+}
+const times = (count: number, status: number): number[] => Array.from({ length: count }, () => status);
+
+for (const [title, routes, state, severity] of [
+  ['no request', [], 'no requests yet at 192.0.2.1', undefined],
+  ['an answered request', [answered([200])], 'served at 192.0.2.1', undefined],
+  ['one 500 among answers', [answered([500, 200, 200])], 'served at 192.0.2.1', undefined],
+  ['three 500 in a row', [answered([500, 500, 500, 200])], 'answers 500', 'bad'],
+  ['a 500 for every other request', [answered([200, 500, 200, 500, 200, 500])], 'answers 500', 'wait'],
+  ['ten answers after an outage', [answered([...times(10, 200), ...times(10, 500)])], 'served at 192.0.2.1', undefined],
+  [
+    'an outage at one proxy and later answers at another',
+    [answered(times(9, 500), { agoMs: 60_000 }), answered(times(12, 200))],
+    'served at 192.0.2.1',
+    undefined,
+  ],
+  [
+    'errors of a Pod that is gone',
+    [answered(times(5, 502), { endpoint: '10.0.0.9:80' })],
+    'no successful request yet at 192.0.2.1',
+    undefined,
+  ],
+  [
+    'an outage of an hour ago, and no request since',
+    [answered(times(5, 500), { agoMs: 3_500_000 })],
+    'answers 500',
+    'wait',
+  ],
+  ['five answers after an outage', [answered([...times(5, 200), ...times(15, 500)])], 'served at 192.0.2.1', undefined],
+  ['a redirect before each 500', [answered([308, 500, 308, 500, 308, 500, 200])], 'answers 500', 'bad'],
+  ['one redirect and one 500', [answered([500, 308])], 'answers 500', 'bad'],
+  [
+    'redirects to the same URL',
+    [
+      {
+        ...answered(times(9, 508)),
+        errors: [{ ...REDIRECT_LOOP, agoMs: 0, path: '/', endpoint: '10.0.0.1:80' }],
+      } as RouteAnswers,
+    ],
+    'redirects in a loop',
+    'bad',
+  ],
+  ['nothing but redirects', [answered(times(9, 302))], 'only redirects so far at 192.0.2.1', undefined],
+  [
+    'a scanner that got one 500, half an hour after the last visitor',
+    [answered([500]), answered([200], { agoMs: 1_800_000 })],
+    'served at 192.0.2.1',
+    undefined,
+  ],
+  [
+    'a scanner that got twenty 404',
+    [{ ...answered(times(20, 404)), servedAgoMs: 1_800_000 }],
+    'served at 192.0.2.1',
+    undefined,
+  ],
+  [
+    'twenty 404 from a Pod that is newer than the last page',
+    [{ ...answered(times(20, 404)), servedAgoMs: 7_200_000 }],
+    'answers 404',
+    'wait',
+  ],
+  ['a few 404', [answered([404, 404, 404, 200, 404, 404])], 'served at 192.0.2.1', undefined],
+  ['nothing but 404', [answered(times(5, 404))], 'answers 404', 'wait'],
+  ['nothing but 401', [answered(times(9, 401))], 'served at 192.0.2.1', undefined],
+] as const)
+  test(`an Ingress after ${title}: ${state}`, async (t) => {
+    const sources = sourcesOfRecording({ nowMs: NOW, objects: site, routes: [...routes] });
+    const { chain, diagnosis } = await explainWhyWaiting(sources, { type: 'ingress', namespace, name: 'shop' });
+    t.is(chain[0]?.state, state);
+    t.is(diagnosis?.severity, severity);
+  });
+
+/** The report of one node whose last visits, of which `failures` failed in a row, ended like this. */
+function visitedBy(
+  node: string,
+  last: Partial<VisitResult>,
+  failures = last.verdict === 'failed' ? 1 : 0,
+): RouteAnswers {
+  const usual = { verdict: 'page', status: 200, endpoint: '10.0.0.1:80', durationMs: 12, agoMs: 5000 } as const;
+  const visit = {
+    place: 'shop.example/',
+    last: { ...usual, ...last },
+    failures,
+    failingForMs: failures * 15_000,
+    hasWorked: true,
+  };
+  return { ...answered([]), node, visit };
+}
+const FAILED = { verdict: 'failed', status: 500 } as const;
+const HANGS = { verdict: 'failed', status: 0, flaw: 'timeout' } as const;
+const GUARDED = { verdict: 'guarded', status: 401, endpoint: '' } as const;
+const failingAt = (path: string, count: number, isOnlyPath: boolean, status = 500): RouteAnswers => {
+  const record = answered([...times(count, status), 200]);
+  return { ...record, errors: record.errors.map((error) => ({ ...error, path, isOnlyPath })) };
+};
+
+for (const [title, routes, shown, standing] of [
+  [
+    'a good visit',
+    [visitedBy('n1', {})],
+    /^Ingress shop\/shop: served.*\n.*the visit to shop.example\/ from n1 got 200 in 12 ms$/,
+    'up',
+  ],
+  [
+    'one failed visit',
+    [visitedBy('n1', FAILED), visitedBy('n2', {}), answered([200])],
+    /: not known to work/,
+    'unknown',
+  ],
+  [
+    'failed visits of two nodes',
+    [visitedBy('n1', FAILED), visitedBy('n2', FAILED)],
+    /PROBLEM .*a visit to shop.example\/ got 500 from Pod a/,
+    'down',
+  ],
+  [
+    'two failed visits of the only node',
+    [visitedBy('n1', HANGS, 2), answered([200])],
+    /PROBLEM .*no answer within 15 s/,
+    'down',
+  ],
+  [
+    'failed visits of one node of two',
+    [visitedBy('n1', FAILED, 4), visitedBy('n2', {})],
+    /PROBLEM .*through node n1/,
+    'down',
+  ],
+  [
+    'failed visits of a Pod that is gone',
+    [visitedBy('n1', { ...FAILED, endpoint: '10.0.0.9:80' }, 9)],
+    /: not known to work/,
+    'unknown',
+  ],
+  [
+    'a crawler at one broken page',
+    [visitedBy('n1', {}), failingAt('/feed', 19, true)],
+    /WARNING .*all for shop.example\/feed, got 500.*shop.example\/ works/,
+    'up',
+  ],
+  [
+    'many visitors at several broken pages',
+    [visitedBy('n1', {}), failingAt('/cart', 12, false)],
+    /PROBLEM .*12 of the last 13.*works/,
+    'up',
+  ],
+  ['long polls that their clients left', [visitedBy('n1', {}), failingAt('/poll', 19, false, 499)], /: served/, 'up'],
+  ['a visit that meets a login', [visitedBy('n1', GUARDED)], /visits see only its protection/, 'unseen'],
+  [
+    'visitors who give up behind a login',
+    [visitedBy('n1', GUARDED), failingAt('/', 3, true, 499)],
+    /PROBLEM .*given up without an answer/,
+    'down',
+  ],
+] as const)
+  test(`an Ingress after ${title}: ${standing}`, async (t) => {
+    const sources = sourcesOfRecording({ nowMs: NOW, objects: site, routes: [...routes] });
+    const explanation = await explainWhyWaiting(sources, { type: 'ingress', namespace, name: 'shop' });
+    t.regex(formatWhyCommandOutput(explanation), shown);
+    t.is(explanation.chain[0]?.site?.rules[0]?.standing, standing);
+  });
+
+test('errors of several pages that have stopped are only a warning while visits work', async (t) => {
+  const record = answered(times(12, 500), { agoMs: 60_000 });
+  const stopped = { ...record, errors: record.errors.map((error) => ({ ...error, isOnlyPath: false })) };
+  t.like(await survey(site, { routes: [visitedBy('n1', {}), stopped] }), [{ severity: 'wait' }]);
+});
+
+test('an outage has a diagnosis of its own beside a rule that has been dead for weeks', async (t) => {
+  const ingress = ingressOf('shop');
+  const paths = ingress.spec.rules[0]!.http.paths;
+  paths.push({ ...paths[0]!, path: '/old', backend: { service: { name: 'gone', port: { number: 80 } } } });
+  const found = await survey({ ...site, ingresses: [ingress] }, { routes: [visitedBy('n1', FAILED, 2)] });
+  t.deepEqual(found.flatMap(({ state, outages = [] }) => outages.map(({ path }) => `${path} ${state}`)).toSorted(), [
+    '/ Answers500',
+    '/old NoBackend',
+  ]);
+});
+
+test('a run that has kept three others from starting is a problem, unless such runs have ended before', async (t) => {
+  const cronjobs = [{ metadata: named('dump'), spec: { schedule: '*/15 * * * *', concurrencyPolicy: 'Forbid' } }];
+  const running = { metadata: named('run', 'CronJob', 'dump') };
+  const status = {
+    startTime: '2026-12-20T09:00:00Z',
+    completionTime: '2026-12-20T09:50:00Z',
+    conditions: [{ type: 'Complete', status: 'True' }],
+  };
+  const slow = { metadata: named('slow', 'CronJob', 'dump'), status };
+  t.like(await survey({ cronjobs, jobs: [running] }), [{ state: 'SkipsRuns', severity: 'bad' }]);
+  t.like(await survey({ cronjobs, jobs: [running] }, { nowMs: Date.parse(LATELY) }), [{ severity: 'wait' }]);
+  t.like(await survey({ cronjobs, jobs: [running, slow] }), [{ severity: 'wait' }]);
+});
+
+test("a ConfigMap's script that may not be executed needs defaultMode, and not another image", async (t) => {
+  const terminated = { exitCode: 128, reason: 'StartError', message: 'exec: "/scripts/start": permission denied' };
+  const script = { name: 'web', command: ['/scripts/start'], volumeMounts: [{ name: 's', mountPath: '/scripts' }] };
+  const spec = {
+    nodeName: 'n1',
+    containers: [script],
+    volumes: [{ name: 's', configMap: { name: 's', defaultMode: 0o644 } }],
+  };
+  const status = { phase: 'Running', containerStatuses: [{ ...container, state: { terminated } }] };
+  for (const one of [status, waiting('RunContainerError', terminated.message)])
+    t.regex(
+      (await survey({ pods: [pod('a', { spec, status: one } as Partial<Pod>)] }))[0]?.remedy ?? '',
+      /defaultMode: 0555/,
+    );
+});
+
+test('a Pod that its own anti-affinity keeps out needs maxUnavailable in a rollout, and is a warning in a drain', async (t) => {
+  const selector = { matchLabels: { app: 'web' } };
+  const terms = [{ labelSelector: selector, topologyKey: 'kubernetes.io/hostname' }];
+  const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: terms } };
+  const conditions = [
+    { type: 'PodScheduled', status: 'False', message: '0/1 nodes are available', lastTransitionTime: LATELY },
+  ];
+  const objects = (set: string, replicas: number, unschedulable: boolean) => ({
+    deployments: [{ metadata: named('web'), spec: { replicas, selector } }],
+    replicasets: ['web-1', 'web-2'].map((name) => ({
+      metadata: named(name, 'Deployment', 'web'),
+      spec: { replicas: 0 },
+    })),
+    nodes: [{ metadata: { name: 'n1' }, spec: { unschedulable }, status: { conditions: READY } }],
+    pods: [
+      ...site.pods,
+      { metadata: named('new', 'ReplicaSet', set), spec: { affinity, containers: [] }, status: { conditions } },
+    ],
+  });
+  const unplaced = async (...given: Parameters<typeof objects>) =>
+    (await survey(objects(...given))).find(({ state }) => state === 'Unschedulable');
+  t.regex((await unplaced('web-2', 1, false))?.remedy ?? '', /maxUnavailable: 1/);
+  t.is((await unplaced('web-1', 2, true))?.severity, 'wait');
+  t.is((await unplaced('web-1', 2, false))?.severity, 'bad');
+});
+
+const NGINX = 'nginx.ingress.kubernetes.io';
+const closedBy = (key: string): string =>
+  `answers 503 for shop.example/, closed by annotation ${key.replace(`${NGINX}/`, '')}`;
+const IDLE = 'with an annotation that has no effect';
+
+for (const [key, value, state, remedy] of [
+  [`${NGINX}/enable-modsecurity`, 'true', closedBy, /the path is closed/],
+  [`${NGINX}/server-snippet`, 'deny all;', closedBy, /the path is closed/],
+  [`${NGINX}/allowlist-source-range`, 'office', closedBy, /the path is closed/],
+  ['traefik.ingress.kubernetes.io/router.middlewares', 'login', closedBy, /the path is closed/],
+  [`${NGINX}/allowlist-source-range`, '', () => IDLE, /list the addresses/],
+  [`${NGINX}/whitelist-source-range`, ' ', () => IDLE, /list the addresses/],
+  [`${NGINX}/cors-allow-origin`, 'https://a.example', () => IDLE, /add enable-cors/],
+] as const)
+  test(`an Ingress with ${key}: '${value}' is explained by that annotation`, async (t) => {
+    const ingresses = [{ ...ingressOf('shop'), metadata: { ...named('shop'), annotations: { [key]: value } } }];
+    const sources = sourcesOfRecording({ nowMs: NOW, objects: { ...site, ingresses } });
+    const { chain, diagnosis } = await explainWhyWaiting(sources, { type: 'ingress', namespace, name: 'shop' });
+    t.is(chain[0]?.state, state(key));
+    t.true(diagnosis?.reason.includes(key));
+    t.is(diagnosis?.reason.includes('503'), state === closedBy);
+    t.regex(diagnosis?.remedy ?? '', remedy);
+  });
+
+test("expired and soon-expiring certificates are shown with the authority's response, without the right to read Secrets", async (t) => {
+  const lives: Record<string, [left: number, life: number]> = {
+    ended: [-1, 90],
+    late: [3, 90],
+    soon: [10, 90],
+    fine: [60, 90],
+    short: [2, 7],
+  };
+  const ingresses = Object.keys(lives).map((name) => {
+    const ingress = ingressOf(name, { tls: [{ secretName: name }] });
+    return { ...ingress, metadata: { ...ingress.metadata, annotations: { 'kontiki/acme': 'true' } } };
+  });
+  const event = (uid: string, reason: string, lastTimestamp: string) => ({
+    metadata: { namespace },
+    involvedObject: { uid },
+    reason,
+    lastTimestamp,
+    message: 'the authority refuses it',
+  });
+  const events = [
+    event('ended', 'CertificateFailed', LATELY),
+    event('soon', 'CertificateFailed', OLD),
+    event('soon', 'CertificateIssued', LATELY),
+  ];
+  const sources = sourcesOfRecording({ nowMs: NOW, objects: { ...site, ingresses, events } }, ['secrets']);
+  const certificate = (_: string, name: string) => {
+    const [left = 0, life = 0] = lives[name] ?? [];
+    const notAfterMs = NOW + left * DAY_MS;
+    return Promise.resolve({ dnsNames: [`${name}.example`], notBeforeMs: notAfterMs - life * DAY_MS, notAfterMs });
+  };
+  const found = await diagnoseAllObjects({ ...sources, certificate }, { namespace });
+  t.deepEqual(
+    found.map(({ severity, state, reason }) => `${severity} ${state}: ${reason}`),
+    [
+      'bad Expired: its certificate for ended.example (Secret ended) expired on 2026-12-20: browsers refuse it. the authority refuses it',
+      'bad Expiring: its certificate for late.example (Secret late) expires on 2026-12-24',
+      'wait Expiring: its certificate for soon.example (Secret soon) expires on 2026-12-31',
+    ],
+  );
+});

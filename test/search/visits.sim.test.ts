@@ -1,0 +1,83 @@
+/** The simulated world `visits`: the search finds the faults of release 0.6.0, and none in today's code. */
+import test from 'ava';
+import { usedCpuSeconds } from '#src/cli/sim/search.ts';
+import { SIM_SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
+import { describeSimCase } from '#src/search/finding.ts';
+import { searchSimWorldsByCoverage } from '#src/search/search.ts';
+import { VISIT_RULES } from '#src/search/visits/checks.ts';
+import type { PlantedVisitsBugName } from '#src/search/visits/planted-bugs.ts';
+import { isLong, suiteSeed } from '#test/sim/seeds.ts';
+
+const load = (mutation?: string) => SIM_SEARCH_WORLDS['visits']!.load({ mutation });
+
+async function search(setups: number, mutation?: string, seed = 1) {
+  const options = { seed, seconds: Infinity, usedSeconds: usedCpuSeconds, setups };
+  return (await searchSimWorldsByCoverage([await load(mutation)], options)).finding;
+}
+
+test.serial('a short search violates no guarantee', async (t) => {
+  t.timeout(1_800_000);
+  const finding = await (isLong ? search(500, undefined, suiteSeed) : search(8));
+  t.is(finding && (await describeSimCase(await load(), finding)).lines.join('\n'), undefined);
+});
+
+for (const [mutation, rule] of [
+  ['sites-judged-by-strangers', VISIT_RULES.quiet],
+  ['election-restarts-delay', VISIT_RULES.told],
+  ['engine-error-is-sent', VISIT_RULES.secret],
+] satisfies [PlantedVisitsBugName, string][])
+  test.serial(`the search finds the planted bug ${mutation}`, async (t) => {
+    t.timeout(600_000);
+    t.is((await search(40, mutation))?.broken.rule, rule);
+  });
+
+/** The seed with which a slow rollout takes 400 s. */
+const SLOWEST_START = 1;
+const SITE = { replicas: 1, isRecreated: false, hasVisitors: true, isGuarded: false };
+
+/** Each is what a team met with release 0.6.0. */
+for (const [title, mutation, site, steps, rule] of [
+  ['a site hangs', 'sites-judged-by-strangers', SITE, 'hang wait wait wait', VISIT_RULES.told],
+  [
+    'a restart mends nothing',
+    'sites-judged-by-strangers',
+    SITE,
+    'err wait wait come-and-go roll-out wait wait',
+    VISIT_RULES.allClear,
+  ],
+  [
+    'a crawler finds one broken page',
+    'sites-judged-by-strangers',
+    { ...SITE, hasVisitors: false },
+    'crawl wait wait',
+    VISIT_RULES.quiet,
+  ],
+  [
+    'elections go on',
+    'election-restarts-delay',
+    { ...SITE, isGuarded: true },
+    'keep-electing err wait wait wait',
+    VISIT_RULES.told,
+  ],
+] as const)
+  test.serial(`${title}: only the planted bug breaks "${rule}"`, async (t) => {
+    const story = {
+      world: 'visits',
+      setup: { seed: 1, weights: {}, sites: [site] },
+      steps: [...steps.split(' '), 'heal'].map((kind) => ({ do: kind, seed: 1 })),
+    };
+    t.is((await describeSimCase(await load(mutation), story)).broken?.rule, rule);
+    const { lines, broken } = await describeSimCase(await load(), story);
+    t.is(broken, undefined, lines.join('\n'));
+  });
+
+test.serial('a private site whose only Pod takes long to start is told, although no visit sees that', async (t) => {
+  const story = {
+    world: 'visits',
+    setup: { seed: 1, weights: {}, sites: [{ ...SITE, isRecreated: true, isGuarded: true }] },
+    steps: ['roll-out-slowly', 'wait', 'wait', 'heal'].map((kind) => ({ do: kind, seed: SLOWEST_START })),
+  };
+  const { lines, broken } = await describeSimCase(await load(), story);
+  t.is(broken, undefined, lines.join('\n'));
+  t.regex(lines.join('\n'), /starts in 400 s.*PROBLEM site-1.example is down/s);
+});
