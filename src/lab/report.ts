@@ -30,6 +30,7 @@ import {
 } from './results.ts';
 import { type LabVariant, worldOfVariant } from './experiment.ts';
 import { drawTimeline } from './timeline.ts';
+import { renderReportPage } from './verdict/html.ts';
 import { waterfallFigures } from './waterfall/figure.ts';
 
 /** Renders the HTML report. `again` is the command that repeats the experiment; `source` is the text of its file. */
@@ -60,16 +61,6 @@ export function renderExperimentReport(
   return renderReportPage(experiment.name, sections);
 }
 
-/** Puts sections of HTML into a page with the reports' style. Empty sections are left out. */
-export function renderReportPage(title: string, sections: readonly string[]): string {
-  return `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escapeMarkup(title)}</title>
-<style>${STYLE}</style></head><body><main>
-${sections.filter((one) => one !== '').join('\n')}
-</main></body></html>
-`;
-}
-
 const box = (lines: readonly string[]): string =>
   lines.length === 0 ? '' : `<pre>${escapeMarkup(lines.join('\n'))}</pre>`;
 
@@ -77,13 +68,6 @@ function headline(results: ExperimentResults): string {
   const text = expectationHeadline(results);
   return text === undefined ? '' : `<p class="${meetsExpectations(results) ? 'good' : 'bad'}">${text}</p>`;
 }
-
-const STYLE = `:root{color-scheme:light dark;--ink:#111;--paper:#fff;--line:#ddd;--box:#f4f4f4;--good:#00603f;--bad:#a33b00}
-@media(prefers-color-scheme:dark){:root{--ink:#e6e6e6;--paper:#16181c;--line:#3d4149;--box:#23262c;--good:#4cc38a;--bad:#ff9b66}}
-body{font:15px/1.5 system-ui,sans-serif;margin:0;color:var(--ink);background:var(--paper)}main{max-width:60rem;margin:auto;padding:1rem}
-h2{margin:2rem 0 .3rem}p{margin:.3rem 0 .8rem}svg{width:100%;height:auto;font:12px Helvetica,Arial,sans-serif}@media(max-width:42rem){svg{font-size:18px}}svg text{fill:var(--ink)}svg .grid{stroke:var(--line)}
-table{border-collapse:collapse;display:block;overflow-x:auto}td,th{padding:.2rem .7rem;border-bottom:1px solid var(--line);text-align:right;white-space:nowrap}td:nth-child(-n+2),th:nth-child(-n+2){text-align:left}
-pre{background:var(--box);padding:.7rem;overflow-x:auto;white-space:pre-wrap}.question{font-size:1.2rem}.good{color:var(--good);font-weight:600}.bad{color:var(--bad);font-weight:600}`;
 
 const figure = ({ title, text, drawing }: Figure): string =>
   `<h2>${escapeMarkup(title)}</h2><p>${escapeMarkup(text)}</p>${renderSvg(drawing)}`;

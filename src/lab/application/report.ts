@@ -1,7 +1,7 @@
 /** Writes the results of an application experiment as one HTML page, with a timeline for each run. Pure. */
 import { escapeMarkup, renderSvg } from '../drawing.ts';
-import { renderReportPage } from '../report.ts';
 import { drawTimeline, listTimeline } from '../timeline.ts';
+import { renderReportPage } from '../verdict/html.ts';
 import type { ApplicationExperiment } from './experiment.ts';
 import type { ReportedResult } from './reported-result.ts';
 import {

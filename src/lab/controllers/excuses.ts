@@ -2,14 +2,15 @@
  * Filters out the differences from the fault-free runs that do not indicate a bug: direct effects of the injected
  * fault, and differences that the experiment ignores.
  */
+import { wildcardSource } from '#src/lab/verdict/accept.ts';
 import type { IgnoredDifference } from './experiment.ts';
 import type { DifferenceFilter } from './run.ts';
 
 export function createDifferenceFilter(ignore: readonly IgnoredDifference[]): DifferenceFilter {
   const rules = ignore.map((rule) => ({
     ...rule,
-    objects: new RegExp(`^${patternOf(rule.object)}$`),
-    fields: new RegExp(`^${patternOf(rule.field)}($|[.[])`),
+    objects: new RegExp(`^${wildcardSource(rule.object)}$`),
+    fields: new RegExp(`^${wildcardSource(rule.field)}($|[.[])`),
   }));
   return ({ object, field, expected, found }, { kind }) => {
     const isFewer = (field === 'created' || field === 'deleted') && Number(found) < Number.parseInt(expected);
@@ -20,9 +21,3 @@ export function createDifferenceFilter(ignore: readonly IgnoredDifference[]): Di
     return rule && `the experiment ignores ${rule.object} ${rule.field}`;
   };
 }
-
-const patternOf = (text: string): string =>
-  text
-    .split('*')
-    .map((part) => RegExp.escape(part))
-    .join('.*');

@@ -1,0 +1,61 @@
+/** Writes the verdicts of any experiment: to the terminal, to the files that flags name, and as the exit code. */
+import { renderVerdictPage, type VerdictPage } from '#src/lab/verdict/html.ts';
+import { formatVerdictsAsJunit } from '#src/lab/verdict/junit.ts';
+import { formatVerdict } from '#src/lab/verdict/text.ts';
+import { type LabVerdict, OUTCOME_EXIT_CODES, worstOutcome } from '#src/lab/verdict/verdict.ts';
+import { type CommandOutput, resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
+import type { ParsedFlags } from '../usage.ts';
+
+export const VERDICT_FLAGS = {
+  json: { type: 'string', value: 'FILE', meaning: 'write the verdicts and all results (- for stdout)' },
+  junit: { type: 'string', value: 'FILE', meaning: 'write a JUnit report (- for stdout)' },
+  html: { type: 'string', value: 'FILE', meaning: 'write a self-contained report' },
+  findings: { type: 'string', value: 'DIR', default: 'findings', meaning: 'the folder for findings' },
+  quiet: { type: 'boolean', meaning: 'do not show progress' },
+} as const;
+
+interface ExperimentReport extends VerdictPage {
+  /** Returns the engine's own fields of the JSON. */
+  json?: () => object;
+  /** The texts of the engine's own output flags. */
+  texts?: Readonly<Record<string, () => string>>;
+}
+
+export class VerdictWriter {
+  readonly #outputs: readonly CommandOutput[];
+  readonly #verdicts: LabVerdict[] = [];
+
+  /** Checks that the files can be written, before any run. `ownFlags` are the engine's own output flags. Faults: UsageError. */
+  static async open(flags: ParsedFlags, ownFlags: readonly string[] = []): Promise<VerdictWriter> {
+    return new VerdictWriter(await resolveOutputFlags(flags, [...ownFlags, 'html', 'json', 'junit']));
+  }
+
+  private constructor(outputs: readonly CommandOutput[]) {
+    this.#outputs = outputs;
+  }
+
+  /** Prints over the line of progress, unless a flag has taken the standard output. */
+  readonly print = (text: string): void => {
+    if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
+    if (!this.#outputs.some(({ isStdout }) => isStdout)) console.log(text);
+  };
+
+  /** Prints the verdict at once, so that a full disk or a second Ctrl-C loses only the files. */
+  add(verdict: LabVerdict): void {
+    this.#verdicts.push(verdict);
+    this.print(`${formatVerdict(verdict).join('\n')}\n`);
+  }
+
+  /** Writes the files, and returns the exit code. A file that cannot be written is no finding, and no pass either. */
+  async finish(report: ExperimentReport): Promise<number> {
+    const verdicts = this.#verdicts;
+    const outcome = worstOutcome(verdicts.map((verdict) => verdict.outcome));
+    const isWritten = await writeCommandOutputs(this.#outputs, {
+      ...report.texts,
+      json: () => `${JSON.stringify({ name: report.name, outcome, verdicts, ...report.json?.() })}\n`,
+      junit: () => formatVerdictsAsJunit(verdicts),
+      html: () => renderVerdictPage(verdicts, report),
+    });
+    return OUTCOME_EXIT_CODES[isWritten ? outcome : worstOutcome([outcome, 'not-judged'])];
+  }
+}
