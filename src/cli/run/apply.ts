@@ -1,7 +1,7 @@
 /** Applies the initial manifests of a throw-away cluster. */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { ResourceDiscovery } from '#src/lab/controllers/discovery.ts';
-import { serverSideApplyRequest } from '#src/lab/controllers/manifests.ts';
+import { ResourceDiscovery } from '#src/lab/story/discovery.ts';
+import { serverSideApplyRequest } from '#src/lab/story/manifests.ts';
 import type { TestClusterManifest } from './options.ts';
 import type { StartedTestCluster } from './started-cluster.ts';
 

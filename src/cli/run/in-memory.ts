@@ -14,7 +14,7 @@ import { findProgramCommit } from '#src/host/commit.ts';
 import { createFieldDescriptionLookup } from '#src/host/explain-texts.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { reportOutdatedNode } from '#src/host/node-fixes.ts';
-import { FakeNodes, type ObservedObject, type ObservedObjectListener } from '#src/lab/controllers/pretended-nodes.ts';
+import { FakeNodes, type ObservedObject, type ObservedObjectListener } from '#src/lab/story/pretended-nodes.ts';
 import { startMemoryCluster } from '#src/node/memory-cluster/memory-cluster.ts';
 import type { TestClusterOptions } from './options.ts';
 import { connectToTestCluster, type StartedTestCluster } from './started-cluster.ts';

@@ -7,7 +7,7 @@ import { isRecord } from '#src/base/is-record.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { manifestFilesIn, readTextFile } from '#src/host/user-files.ts';
-import { extractManifestObjects, missingManifestFields } from '#src/lab/controllers/manifests.ts';
+import { extractManifestObjects, missingManifestFields } from '#src/lab/story/manifests.ts';
 import { SWITCHABLE_CONTROLLERS } from '#src/node/memory-cluster/memory-cluster.ts';
 
 const NAMES = ['apply', 'nodes', 'pods', 'faults', 'without', 'only', 'log'];

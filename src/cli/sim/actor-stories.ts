@@ -20,7 +20,7 @@ import {
   optionalValidator,
   type Validator,
 } from '#src/base/validators.ts';
-import { extractManifestObjects, missingManifestFields } from '#src/lab/controllers/manifests.ts';
+import { extractManifestObjects, missingManifestFields } from '#src/lab/story/manifests.ts';
 import {
   ACTOR_FAULT_NAMES,
   ACTOR_STORY_DEFAULTS,

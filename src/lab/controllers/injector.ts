@@ -6,7 +6,7 @@
 import { describeInterceptedWrite, describeWatchEvent, type PlannedControllerFault } from './faults.ts';
 import type { RecordedWatchEvent, RecordedWrite } from './trace.ts';
 import type { RandomNamePatterns } from './names.ts';
-import { isResourceComparedBetweenRuns, type ObservedCluster } from './observed.ts';
+import { isResourceComparedBetweenRuns, type ObservedCluster } from '#src/lab/story/observed.ts';
 import type {
   ControllerInstance,
   ControllerRequestGate,

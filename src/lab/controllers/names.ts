@@ -3,7 +3,7 @@
  * random parts are learned from the fault-free runs, so it does not matter which component generates them.
  */
 import { GENERATED_NAME_SUFFIX_LENGTH } from '#src/api/names.ts';
-import type { ObservedClusterSnapshot } from './observed.ts';
+import type { ObservedClusterSnapshot } from '#src/lab/story/observed.ts';
 
 const WORD = /[a-z0-9]+(?:-+[a-z0-9]+)*/g;
 

@@ -14,8 +14,8 @@ import {
   type IgnoredDifference,
   type ScenarioObjectSelector,
 } from './experiment.ts';
-import { extractManifestObjects, missingManifestFields } from './manifests.ts';
-import { FAKE_POD_STATE } from './pretended-nodes.ts';
+import { extractManifestObjects, missingManifestFields } from '#src/lab/story/manifests.ts';
+import { FAKE_POD_STATE } from '#src/lab/story/pretended-nodes.ts';
 
 const HOUR_MS = 3_600_000;
 const CONTROLLER_TYPES = ['builtIn', 'module', 'run', 'deployment'] as const;

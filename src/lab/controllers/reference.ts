@@ -1,6 +1,6 @@
 /** The reference: what the fault-free runs have in common, and how another run differs from it. */
 import { RandomNamePatterns } from './names.ts';
-import type { ObservedClusterSnapshot } from './observed.ts';
+import type { ObservedClusterSnapshot } from '#src/lab/story/observed.ts';
 import type { ControllerRunTrace, RunDifference } from './trace.ts';
 import {
   emptyNormalizedObjectState,

@@ -4,8 +4,8 @@
  * ignored.
  */
 import type { RandomNamePatterns } from './names.ts';
-import { type ObservedClusterSnapshot, TIMESTAMP_IN_TEXT } from './observed.ts';
-import type { ObservedObject } from './pretended-nodes.ts';
+import { type ObservedClusterSnapshot, TIMESTAMP_IN_TEXT } from '#src/lab/story/observed.ts';
+import type { ObservedObject } from '#src/lab/story/pretended-nodes.ts';
 
 const UID = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
 const ADDRESS = /\b\d{1,3}(?:\.\d{1,3}){3}\b/g;

@@ -1,16 +1,16 @@
 /** Builds the scenario of an experiment's file: its setup, its fake nodes, and its steps as API requests. */
 import type { KubeObject } from '#src/api/object.ts';
 import { assertUnreachable, Fault, isFault } from '#src/base/fault.ts';
-import { discoveredObjectPath, ResourceDiscovery } from './discovery.ts';
+import { discoveredObjectPath, ResourceDiscovery } from '#src/lab/story/discovery.ts';
 import type {
   ControllerExperiment,
   ControllerScenarioStep,
   ControllerVariant,
   ScenarioObjectSelector,
 } from './experiment.ts';
-import { serverSideApplyRequest, STRICT_VALIDATION_QUERY } from './manifests.ts';
-import type { ObservedCluster } from './observed.ts';
-import { FakeNodes, type ObservedObject } from './pretended-nodes.ts';
+import { serverSideApplyRequest, STRICT_VALIDATION_QUERY } from '#src/lab/story/manifests.ts';
+import type { ObservedCluster } from '#src/lab/story/observed.ts';
+import { FakeNodes, type ObservedObject } from '#src/lab/story/pretended-nodes.ts';
 import type { ControllerScenario, ControllerScenarioContext } from './run.ts';
 
 const POLL_MS = 100;

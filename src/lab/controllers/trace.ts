@@ -1,5 +1,5 @@
 /** The record of one scenario run: its steps, the controller's writes and watch events, and the differences found. */
-import type { ObservedClusterSnapshot } from './observed.ts';
+import type { ObservedClusterSnapshot } from '#src/lab/story/observed.ts';
 import type { InterceptedWrite, TestbedWatchEvent } from './stage.ts';
 
 /** A recorded write. `step` is the number of steps that had ended before it. */

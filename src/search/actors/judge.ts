@@ -3,7 +3,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { GuaranteeViolation } from '#src/search/world.ts';
-import { STORY_GUARANTEES, type StoryView } from './invariants.ts';
+import { STORY_GUARANTEES, type StoryView } from './guarantees.ts';
 import { LANE_KINDS, type LaneKind, type ObjectPool, type ObjectSlot, remembered } from './objects.ts';
 import type { ActorsState } from './state.ts';
 import type { ActorFaultCounts, ActorStory } from './story.ts';

@@ -6,7 +6,7 @@
  *                      └─────────────── proposals in flight ◀──────────────┘
  *
  * Each arrow is a step of its own, and any order of steps is possible.
- * Read next: state.ts, leader.ts (the controllers' steps), surroundings.ts (the models), invariants.ts.
+ * Read next: state.ts, leader.ts (the controllers' steps), surroundings.ts (the models), guarantees.ts.
  */
 import { containerMachine } from '#actors/container/container.ts';
 import { buildLifecycle } from '#actors/life.ts';

@@ -1,8 +1,8 @@
 /** The lab's simulated nodes, typed for the objects that scenarios use. */
-import { type FakeNodeBehavior, FakeNodes } from '#src/lab/controllers/pretended-nodes.ts';
+import { type FakeNodeBehavior, FakeNodes } from '#src/lab/story/pretended-nodes.ts';
 import type { Seen } from './cluster.ts';
 
-export { type FakeNodeSpec, firstContainerImage, isObservedPodFinished } from '#src/lab/controllers/pretended-nodes.ts';
+export { type FakeNodeSpec, firstContainerImage, isObservedPodFinished } from '#src/lab/story/pretended-nodes.ts';
 export type NodeBehavior = FakeNodeBehavior<Seen>;
 export class SimulatedNodes extends FakeNodes<Seen> {}
 

@@ -13,7 +13,7 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import { type ControllerVerdict, runControllerTrial } from '#src/lab/controllers/controllers.ts';
-import { FakeNodes } from '#src/lab/controllers/pretended-nodes.ts';
+import { FakeNodes } from '#src/lab/story/pretended-nodes.ts';
 import type { ClusterInvariant, ControllerScenario, DifferenceFilter } from '#src/lab/controllers/run.ts';
 import { API_ONLY_CLUSTER_ADMIN } from '#src/sim/admin.ts';
 import { type ControllerSimContext, createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';

@@ -4,7 +4,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { discoveredObjectPath, type DiscoveredResource } from './discovery.ts';
-import type { TestbedApiClient } from './stage.ts';
+import type { TestbedApiClient } from '#src/lab/controllers/stage.ts';
 
 /**
  * Requests strict field validation. Otherwise a misspelled field would be dropped, and the test would cover less than

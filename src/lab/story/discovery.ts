@@ -2,7 +2,7 @@
  * Resolves a kind or a name such as `deploy` to its API resource, as kubectl does. Results are cached for later runs.
  */
 import { Fault } from '#src/base/fault.ts';
-import type { TestbedApiClient, TestbedClock } from './stage.ts';
+import type { TestbedApiClient, TestbedClock } from '#src/lab/controllers/stage.ts';
 
 /** The longest wait for a new CustomResourceDefinition to be served. */
 const SERVED_MS_MAX = 10_000;

@@ -5,7 +5,7 @@
  */
 import { type ConditionLike, formatTime, type ObjectMeta } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { TestbedApiClient, TestbedClock } from './stage.ts';
+import type { TestbedApiClient, TestbedClock } from '#src/lab/controllers/stage.ts';
 
 export const FAKE_POD_STATE = /^(ready|unready|nopull|restarts:\d+|exit:\d+)$/;
 const NODES = '/api/v1/nodes';

@@ -1,6 +1,11 @@
 /** The cluster of one run as the experiment sees it: its objects, what was created and deleted, and the time of the last change. */
 import type { ObservedObject, ObservedObjectListener, WatchedCluster } from './pretended-nodes.ts';
-import type { ControllerTestbed, TestbedApiClient, TestbedClock, TestbedWatchEvent } from './stage.ts';
+import type {
+  ControllerTestbed,
+  TestbedApiClient,
+  TestbedClock,
+  TestbedWatchEvent,
+} from '#src/lab/controllers/stage.ts';
 
 export const TIMESTAMP_IN_TEXT = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?/g;
 
