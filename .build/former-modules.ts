@@ -152,6 +152,7 @@ export const MODULES_MOVED_TO_TESTS: Readonly<Record<string, string>> = {
 
 /** Internal modules whose code is gone. Their paths do not resolve. */
 export const DELETED_MODULES: readonly string[] = [
+  'src/lab/controllers/junit.ts',
   'src/drivers/volume-write-thread.ts',
   'actors/container/stepper.ts',
   'actors/unstarted-scope.ts',

@@ -146,7 +146,7 @@ const MAY_IMPORT = {
   // Experiments on controllers speak the API, with the simulator or with real processes.
   'lab/controllers': ['base', 'api', 'sim', 'lab', 'pkg:yaml'],
   // Stories speak the API, with the search, simulated nodes or real processes.
-  'lab/story': ['base', 'api', 'actors/safeguards.ts', 'sim', 'search', 'lab'],
+  'lab/story': ['base', 'api', 'actors', 'sim', 'search', 'lab'],
   // The API server and the controllers, without nodes around them.
   'lab/controllers/simulated': ['base', 'api', 'consensus', 'client', 'actors', 'server', 'sim', 'search', 'lab'],
   // Measurements on simulated replicas, whole nodes and sites.

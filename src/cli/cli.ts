@@ -96,13 +96,14 @@ export async function main(args: string[], keepCode?: SaveCodeCache): Promise<nu
       console.error(withUserInvocation(lines.join('\n')));
       return 2;
     }
+    const ownCode = await command.exitCodeOf?.(error);
     if (isFault(error)) {
       console.error(withUserInvocation(`kontiki ${name}: ${error.message} (${error.code})`));
-      return error.code === 'CONFIG_INVALID' ? 2 : 1;
+      return ownCode ?? (error.code === 'CONFIG_INVALID' ? 2 : 1);
     }
     console.error(`kontiki ${name}: ${errorMessageOf(error)}`);
     if (error instanceof Error && process.env['KONTIKI_DEBUG']) console.error(error.stack);
-    return 1;
+    return ownCode ?? 1;
   }
 }
 

@@ -22,6 +22,8 @@ export interface Command {
   run: (args: string[], keepCode?: SaveCodeCache) => Promise<number>;
   /** The command is read-only, so it can exit as soon as its output is closed (`| head`). */
   isReadOnly?: true;
+  /** For a command whose exit code 1 is a verdict: the code after an error. */
+  exitCodeOf?: (error: unknown) => Promise<number>;
 }
 
 export const COMMANDS: Readonly<Record<string, Command>> = {
@@ -534,6 +536,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     summary: 'run experiments that measure the effect of a setting or rule over many seeds',
     forms: async () => (await import('./lab/lab.ts')).LAB_USAGE_FORMS,
     run: async (args) => (await import('./lab/lab.ts')).labCommand(args),
+    exitCodeOf: async (error) => (await import('#src/lab/verdict/mistakes.ts')).exitCodeOfLabError(error),
   },
   upgrade: {
     group: 'cluster',

@@ -2,7 +2,7 @@
  * Reads YAML and reports all errors at once, each with its line, column and field. An invalid value is replaced by its
  * fallback, so that reading can continue.
  */
-import { isMap, isScalar, isSeq, type LineCounter, type Node, type Pair, type YAMLMap } from 'yaml';
+import { isMap, isScalar, isSeq, type LineCounter, type Node, type Pair, YAMLMap, type Document, isAlias } from 'yaml';
 import { sumDurationMs } from '#src/base/durations.ts';
 import { Fault } from '#src/base/fault.ts';
 import { nearestNameHint } from '#src/base/nearest-name.ts';
@@ -23,6 +23,7 @@ export class YamlSource {
   readonly path: string;
   readonly text: string;
   readonly root: YamlField;
+  readonly document: Document;
   readonly #lines: LineCounter;
   /** A set, since a field may be read twice. */
   readonly #mistakes = new Set<string>();
@@ -39,6 +40,7 @@ export class YamlSource {
       );
     const { document, lines, errors } = parseSingleYamlDocument(text);
     this.#lines = lines;
+    this.document = document;
     for (const { offset, message } of errors) this.fail(offset, '', message);
     this.end();
     this.root = new YamlField(this, '', document.contents as Node | null, 0);
@@ -86,7 +88,7 @@ export class YamlField {
     this.#nameOffset = offset;
     this.source = source;
     this.name = name;
-    this.node = node;
+    this.node = isAlias(node) ? (node.resolve(source.document) ?? node) : node;
     this.#offset = node?.range?.[0] ?? offset;
   }
 
@@ -103,6 +105,13 @@ export class YamlField {
       this.#nameOffset,
       new Map([...this.#replaced, [name, field]]),
     );
+  }
+
+  /** Returns a copy of this map that lacks the written field `name`. */
+  without(name: string): YamlField {
+    const node = new YAMLMap();
+    node.items = isMap(this.node) ? this.node.items.filter(({ key }) => !isScalar(key) || key.value !== name) : [];
+    return new YamlField(this.source, this.name, node, this.#nameOffset, this.#replaced);
   }
 
   get isList(): boolean {

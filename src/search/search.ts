@@ -38,7 +38,6 @@ export interface SimWorldSearchStats {
   graph?: SimGraphCoverage & {
     edges: number;
     cutOff: number;
-    guarantees: readonly string[];
     findings: readonly SimGraphFinding[];
   };
 }
@@ -137,6 +136,6 @@ export async function searchSimGraph(
     coverage,
     seconds: usedSeconds() - beganSeconds,
     bounds: { setup, isComplete },
-    graph: { edges, cutOff, guarantees: graph.guarantees, findings, ...graph.coverage() },
+    graph: { edges, cutOff, findings, ...graph.coverage() },
   };
 }

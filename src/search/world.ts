@@ -56,6 +56,8 @@ export interface GuaranteeViolation {
   /** The display name of the guarantee. */
   rule: string;
   message: string;
+  /** The guarantee with the object that it is broken for, if the world tells those apart. */
+  cause?: string;
 }
 
 export interface SimSearchRun<Step = unknown> {
@@ -143,6 +145,8 @@ export interface SimGraphEdge<State, Step> {
 }
 
 export interface SimGraphCoverage {
+  /** The guarantees that have applied to a state. */
+  readonly guarantees: readonly string[];
   /** The parts that are models, and not the production code. */
   readonly models: readonly string[];
   /** For each state chart, the transitions that were taken, and those that never were. */

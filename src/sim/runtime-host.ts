@@ -51,6 +51,8 @@ export interface SimRuntimeHost {
   readonly programs: Map<string, SimContainerProgram>;
   /** Takes precedence over `programs`, for containers that behave differently from others of the same image. */
   programFor?: (spec: ContainerSpec) => SimContainerProgram | undefined;
+  /** The user of images whose program names none; by default root. */
+  imageUser?: string;
   /** Milliseconds that each kind of work takes. */
   latency: { pull: number; sandbox: number; create: number; start: number; probe: number };
   /** While true, the engine is down and rejects every call with RUNTIME_UNAVAILABLE. Containers keep running. */

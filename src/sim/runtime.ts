@@ -316,7 +316,7 @@ function imageCalls({
       if (policy !== 'Never') await take(host.latency.pull);
       if (pull === 'private') throw new Fault('RUNTIME_IMAGE_PRIVATE', `this Pod may not use ${image}`, 'later');
       if (pull === 'fails') throw new Fault('RUNTIME_IMAGE_PULL', `no such image: ${image}`, 'later');
-      const { user = '' } = host.programs.get(image) ?? {};
+      const { user = host.imageUser ?? '' } = host.programs.get(image) ?? {};
       return { imageId: `sim:${image}`, pulled: policy === 'Always', bytes: 1, user };
     },
     listImages: () =>

@@ -124,7 +124,7 @@ test.serial(
     const [verdict] = await verdictsOf(
       t,
       place,
-      place.file({ ...SHORT, setup, controller, faults: ['crash'], expect: ['crash'] }),
+      place.file({ ...SHORT, setup, controller, faults: ['kill'], expect: ['kill'] }),
     );
     t.deepEqual(verdict?.disagreements, []);
     t.deepEqual(verdict?.unconfirmed, []);
@@ -171,7 +171,7 @@ if (isLong) {
       const place = await placeOf(t);
       const listens = `data:text/javascript,import net from 'node:net'; net.createServer().listen(${place.lab.port + 8}, '127.0.0.1')`;
       const controller = { run: [process.execPath, '--import', listens, ...OPERATOR.slice(1)] };
-      const path = place.file({ ...SHORT, controller, faults: ['crash'] });
+      const path = place.file({ ...SHORT, controller, faults: ['kill'] });
       const { code, stdout, stderr } = await place.lab.tool(...place.command(path), '--workers', '2');
       t.is(code, 0, stdout + stderr);
       t.regex(stderr, /listens on a fixed port, so runs are played one at a time/);
@@ -199,8 +199,8 @@ if (isLong) {
       quiet: undefined,
       pods: 'real',
       patience: '3s',
-      faults: ['crash'],
-      expect: ['crash'],
+      faults: ['kill'],
+      expect: ['kill'],
       controller: { deployment: 'default/operator', env: { MISTAKE: 'checks-only-secret' } },
       setup: [
         ...SHORT.setup,

@@ -17,7 +17,7 @@ function graphOf(edges: readonly Edge[], bad: Record<number, string> = {}): SimS
       violations: state in bad ? [{ rule: bad[state]!, message: '' }] : [],
     }),
     findingOfCycle: (steps) => ({ steps, broken: { rule: 'ends', message: '' } }),
-    coverage: () => ({ models: [], charts: {} }),
+    coverage: () => ({ guarantees: [], models: [], charts: {} }),
   };
 }
 

@@ -4,6 +4,6 @@ setup: deployment.yaml
 story:
   - image: Deployment/web
     to: app:2
-faults: { leaderChanges: 1 }
+faults: { leader-change: 1 }
 lifecycle: eager-lifecycle.js
 invariants: invariants.js

@@ -4,8 +4,8 @@
 name: StatefulSet
 setup: statefulset.yaml
 story: [{ image: StatefulSet/db, to: 'db:2' }]
-faults: { leaderChanges: 1, lostAnswers: 1 }
-lag: 1
+faults: { leader-change: 1, lost-answer: 1 }
+exhaustive: { lag: 1 }
 ---
 name: Service
 setup:
@@ -14,11 +14,10 @@ setup:
   metadata: { name: web, labels: { app: web } }
   spec: { containers: [{ name: main, image: 'app:1' }] }
 story: [{ apply: service.yaml }, { delete: Pod/web }]
-faults: { leaderChanges: 1, lostAnswers: 1 }
-lag: 2
+faults: { leader-change: 1, lost-answer: 1 }
+exhaustive: { lag: 2 }
 ---
 name: Job
 story: [{ apply: job.yaml }]
-faults: { leaderChanges: 1, lostAnswers: 1 }
-lag: 1
-maxPods: 2
+faults: { leader-change: 1, lost-answer: 1 }
+exhaustive: { lag: 1, maxPods: 2 }

@@ -2,29 +2,29 @@
 name: a rollout of two Pods
 setup: deployment.yaml
 story: [{ image: Deployment/web, to: 'app:2' }]
-faults: { leaderChanges: 1 }
+faults: { leader-change: 1 }
 ---
 name: a new Deployment
 story: [{ apply: recreate.yaml }]
-faults: { lostAnswers: 1 }
+faults: { lost-answer: 1 }
 ---
 name: Recreate
 setup: recreate.yaml
 story: [{ image: Deployment/web, to: 'app:2' }]
-faults: { leaderChanges: 1 }
+faults: { leader-change: 1 }
 ---
 name: a Service
 setup: [one-pod.yaml, service.yaml]
-faults: { crashes: 1 }
+faults: { container-crash: 1 }
 ---
 name: a StatefulSet's rollout
 setup: statefulset.yaml
 story: [{ image: StatefulSet/db, to: 'db:2' }]
-faults: { leaderChanges: 1 }
+faults: { leader-change: 1 }
 ---
 name: a Job
 story: [{ apply: job.yaml }]
-faults: { leaderChanges: 1, refusedWrites: 1 }
+faults: { leader-change: 1, refused-write: 1 }
 ---
 name: a lost node
 setup: statefulset.yaml
@@ -32,4 +32,4 @@ story:
   - lose: Node/node-1
   - patch: Node/node-1
     with: { spec: { taints: [{ key: node.kubernetes.io/out-of-service, effect: NoExecute }] } }
-faults: { leaderChanges: 1 }
+faults: { leader-change: 1 }

@@ -24,7 +24,7 @@ story:
 variants:
   correct: {}
   # It takes the first member as a sign that the token exists.
-  token-with-first-member: { env: { MISTAKE: token-with-first-member }, expect: [crash, lost-answer] }
+  token-with-first-member: { env: { MISTAKE: token-with-first-member }, expect: [kill, lost-answer] }
   # Two instances can both find no token, and both create one.
   generated-name: { env: { MISTAKE: generated-name }, expect: [leader-change, second-instance] }
   # It deletes members for a size that the Team had earlier.

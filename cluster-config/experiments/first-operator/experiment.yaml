@@ -14,4 +14,4 @@ story:
   - delete: Database/shop
 
 # Without this line, stale-state, missed-state, leader-change and second-instance are played too.
-faults: [crash, lost-answer]
+faults: [kill, lost-answer]

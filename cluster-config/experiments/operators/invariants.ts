@@ -8,13 +8,15 @@ interface Seen {
   status?: { checksum?: string };
 }
 
-export function checksumMatches({ objects, isSettled }: { objects: Seen[]; isSettled: boolean }): string | undefined {
-  if (!isSettled) return undefined;
-  for (const { kind, metadata, status } of objects) {
-    if (kind !== 'Database' || status?.checksum === undefined) continue;
-    const secret = objects.find((one) => one.kind === 'Secret' && one.metadata.name === metadata.name);
-    if (hash('sha256', secret?.data?.password ?? '') !== status.checksum)
-      return `Database/${metadata.name} has the checksum of another password than its Secret`;
-  }
-  return undefined;
-}
+export default {
+  checksumMatches({ objects, isQuiet }: { objects: Seen[]; isQuiet: boolean }) {
+    const databases = objects.filter(({ kind, status }) => kind === 'Database' && status?.checksum !== undefined);
+    if (!isQuiet || databases.length === 0) return { notApplicable: 'no Database with a checksum is at rest' };
+    for (const { metadata, status } of databases) {
+      const secret = objects.find((one) => one.kind === 'Secret' && one.metadata.name === metadata.name);
+      if (hash('sha256', secret?.data?.password ?? '') !== status?.checksum)
+        return `Database/${metadata.name} has the checksum of another password than its Secret`;
+    }
+    return true;
+  },
+};

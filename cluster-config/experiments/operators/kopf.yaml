@@ -15,7 +15,7 @@ quiet: 300ms
 patience: 7s
 variants:
   correct: {}
-  checks-only-secret: { env: { MISTAKE: checks-only-secret }, faults: [crash], expect: [crash] }
+  checks-only-secret: { env: { MISTAKE: checks-only-secret }, faults: [kill], expect: [kill] }
   gives-up: { env: { MISTAKE: gives-up }, faults: [lost-answer], expect: [lost-answer] }
   trusts-cache: { env: { MISTAKE: trusts-cache }, faults: [stale-state], expect: [stale-state] }
   no-finalizer: { env: { MISTAKE: no-finalizer }, faults: [missed-state], expect: [missed-state] }

@@ -4,134 +4,91 @@
  * Read next: src/lab/controllers/controllers.ts, finding-files.ts.
  */
 import { availableParallelism } from 'node:os';
-import { dirname, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { importUserModule } from '#src/drivers/user-modules.ts';
-import { manifestFilesIn } from '#src/host/user-files.ts';
 import { type ControllerTrial, runControllerTrial } from '#src/lab/controllers/controllers.ts';
+import { judgeControllerTrial } from '#src/lab/controllers/evidence.ts';
 import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
 import type { ControllerExperiment, ControllerVariant } from '#src/lab/controllers/experiment.ts';
-import { formatJunitReport, type JunitSuite } from '#src/lab/controllers/junit.ts';
 import { isSimulatedController, readControllerExperiment } from '#src/lab/controllers/read.ts';
 import type { ClusterInvariant } from '#src/lab/controllers/run.ts';
 import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
 import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
-import {
-  faultTableRows,
-  formatControllerFinding,
-  formatIgnoredDifferences,
-  formatInconclusiveReasons,
-  formatMeasuredTiming,
-  summarizeControllerVerdict,
-} from '#src/lab/controllers/text.ts';
-import {
-  type ControllerOutcome,
-  decideControllerOutcome,
-  inconclusiveReasonsOf,
-  OUTCOME_EXIT_CODES,
-  OUTCOME_MARKS,
-  worstControllerOutcome,
-} from '#src/lab/controllers/verdict.ts';
+import { formatControllerFinding } from '#src/lab/controllers/text.ts';
+import type { ControllerFinding } from '#src/lab/controllers/verdict.ts';
 import { createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
 import { BUILT_INS, type ControllerModule, ownController } from '#src/lab/controllers/simulated/programs.ts';
-import { formatTextTable } from '../help.ts';
-import { resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { invariantsOfExportedFunctions, withFormerFaultNames } from '#src/lab/story/former-forms.ts';
+import type { ObservedObject } from '#src/lab/story/pretended-nodes.ts';
+import { invariantsOfModule } from '#src/sim/story/invariants.ts';
 import { runAsyncSimulation } from '../sim/event-loop.ts';
-import { readIntegerFlag, type ParsedFlags, quoteShellWord, readTextFlag, UsageError } from '../usage.ts';
-import { readExperimentFileText, resolveExperimentFile } from './file.ts';
-import { readLabFindingFile, type LabFindingFile, writeLabFindingFile } from './finding-files.ts';
+import { readIntegerFlag, type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
+import { readExperimentFileText, storyFilesBeside } from './file.ts';
+import { readLabFindingFile, writeLabFindingFile, replayCommandOf } from './finding-files.ts';
 import { createRealControllerTarget } from './real-controller/lanes.ts';
+import { refuseOtherFlags } from './run-flags.ts';
+import { reportOfRun, VERDICT_FLAGS, VerdictWriter } from './verdict-writer.ts';
 
-/** Flags of `lab run` that do not apply to experiments on a controller. */
-const OTHER_FLAGS = ['precision', 'csv', 'samples', 'figures', 'html'];
 /** The interval between progress lines when the output is not a terminal. */
 const LINE_MS = 10_000;
 const DEFAULT_LANES_MAX = 8;
 
-/**
- * Runs a controller experiment, or replays a failure that such an experiment has saved. Returns exit code 1 if a
- * variant does not have its expected outcome or the replayed failure reproduces, and 3 if no verdict was reached.
- */
+/** Reads a controller experiment from its file. Faults: UsageError, LAB_FILE. */
+export function loadControllerExperiment(path: string): ControllerExperiment {
+  return readControllerExperiment(path, readExperimentFileText(path), {
+    ...storyFilesBeside(path),
+    builtIns: BUILT_INS,
+  });
+}
+
+/** Runs a controller experiment. As in earlier releases, `path` may also be one of its findings. */
 export async function controllerExperimentCommand(
   path: string,
   flags: ParsedFlags,
   signal: AbortSignal,
 ): Promise<number> {
-  for (const name of OTHER_FLAGS.filter((one) => flags.values[one] !== undefined))
-    throw new UsageError(`--${name} is not for experiments on a controller; leave it out`);
-  const finding = readLabFindingFile(path);
-  return OUTCOME_EXIT_CODES[
-    await (finding === undefined ? playAll(path, flags, signal) : replay(finding, flags, signal))
-  ];
-}
-
-/** Reads a controller experiment from its file. Faults: UsageError, LAB_FILE. */
-export function loadControllerExperiment(path: string): ControllerExperiment {
-  return readControllerExperiment(path, readExperimentFileText(path), {
-    directory: resolve(dirname(path)),
-    builtIns: BUILT_INS,
-    locate: (name) => resolveExperimentFile(path, name),
-    read: readExperimentFileText,
-    manifestsIn: manifestFilesIn,
-  });
-}
-
-type Result = JunitSuite & { seed: number };
-
-async function playAll(path: string, flags: ParsedFlags, signal: AbortSignal): Promise<ControllerOutcome> {
+  const replayed = await replayControllerFinding(path, flags, signal);
+  if (replayed !== undefined) return replayed;
   const experiment = loadControllerExperiment(path);
   const only = readTextFlag(flags, 'variant', '');
   const variants = only === '' ? experiment.variants : [variantOf(experiment, only)];
   const first = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
-  const seeds = Array.from(
-    { length: readIntegerFlag(flags, 'seeds', 1, { min: 1, max: 10_000 }) },
-    (_, at) => first + at,
-  );
-  const nextShare = timeShares(flags, variants.length * seeds.length);
-  const outputs = await resolveOutputFlags(flags, ['json', 'junit']);
-  const print = outputs.some(({ isStdout }) => isStdout) ? () => undefined : printLine;
-  if (experiment.question !== '') print(`${experiment.question}\n`);
-  const results: Result[] = [];
+  const count = readIntegerFlag(flags, 'seeds', 1, { min: 1, max: 10_000 });
+  const nextShare = timeShares(flags, variants.length * count);
+  const writer = await VerdictWriter.open(flags);
+  if (experiment.question !== '') writer.print(`${experiment.question}\n`);
+  const results: object[] = [];
   await withTargets(experiment, { flags, signal }, async (trialOf) => {
     for (const variant of variants) {
-      const title = titleOf(experiment, variant);
-      const report = findingReporter({
-        folder: readTextFlag(flags, 'findings', 'findings'),
-        name: experiment.name,
-        print,
-      });
-      for (const seed of seeds) {
+      const again = new Map<ControllerFinding, string>();
+      let number = 0;
+      for (let seed = first; seed < first + count && !signal.aborted; seed += 1) {
         const startedMs = performance.now();
-        const verdict = await runControllerTrial({
-          ...(await trialOf(variant, seed)),
-          ...nextShare(),
-          onFinding: (finding, steps) =>
-            report({ experiment: path, variant: variant.name, seed, steps: [...steps], finding }),
+        // A run can take minutes, so each finding is saved and named as it occurs.
+        const onFinding: ControllerTrial['onFinding'] = async (finding, steps) => {
+          const found = { experiment: path, variant: variant.name, seed, steps: [...steps], finding };
+          const file = await writeLabFindingFile(found, { flags, name: experiment.name, number: (number += 1) });
+          again.set(finding, replayCommandOf(file));
+          writer.print(`${formatControllerFinding(finding, steps)[0]} (${file})`);
+        };
+        const seen = await runControllerTrial({ ...(await trialOf(variant, seed)), ...nextShare(), onFinding });
+        const title = `${titleOf(experiment, variant)}${count > 1 ? `, seed ${seed}` : ''}`;
+        const verdict = judgeControllerTrial(seen, {
+          ...experiment,
+          variant,
+          title,
+          again,
+          tookMs: performance.now() - startedMs,
         });
-        const suite = seeds.length > 1 ? `${title}, seed ${seed}` : title;
-        results.push({ title: suite, variant, seed, verdict, tookMs: performance.now() - startedMs });
-        if (signal.aborted) break;
+        writer.add(verdict);
+        results.push({ variant: variant.name, seed, outcome: verdict.outcome, verdict: withFormerFaultNames(seen) });
       }
-      const own = results.filter((result) => result.variant === variant);
-      for (const line of verdictLines(experiment, variant, own)) print(line);
-      if (signal.aborted) break;
     }
   });
-  const judged = results.map(({ variant, seed, verdict }) => {
-    return {
-      variant: variant.name,
-      seed,
-      outcome: decideControllerOutcome(variant, verdict, experiment.unjudgedMax),
-      verdict,
-    };
-  });
-  const isWritten = await writeCommandOutputs(outputs, {
-    json: () => `${JSON.stringify({ name: experiment.name, results: judged })}\n`,
-    junit: () => formatJunitReport(results, experiment.unjudgedMax),
-  });
-  return isWritten ? worstControllerOutcome(judged.map(({ outcome }) => outcome)) : 'failed';
+  return writer.finish({ ...experiment, ...reportOfRun(path, flags), json: () => ({ results }) });
 }
 
 /**
@@ -152,85 +109,40 @@ function timeShares(flags: ParsedFlags, trials: number): () => Pick<ControllerTr
   };
 }
 
-/** Prints a line, overwriting the progress line if there is one. */
-function printLine(line: string): void {
-  if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
-  console.log(line);
-}
-
-/**
- * Saves and prints each controller failure that an experiment variant finds, as it occurs. The first failure for each
- * kind of injected fault is printed in full, and later failures as a single line.
- */
-function findingReporter({ folder, name, print }: { folder: string; name: string; print: (line: string) => void }) {
-  const kinds: (string | undefined)[] = [];
-  return async (found: LabFindingFile): Promise<void> => {
-    const kind = found.finding.fault?.kind;
-    const isFirst = !kinds.includes(kind);
-    const file = await writeLabFindingFile(found, { folder, name, number: kinds.push(kind) });
-    const lines = formatControllerFinding(found.finding, found.steps);
-    print(
-      isFirst
-        ? `${lines.join('\n')}\n  again: ${KONTIKI_INVOCATION} lab run ${quoteShellWord(file)}\n`
-        : `${lines[0]} (${file})\n`,
-    );
-  };
-}
-
-function verdictLines(
-  experiment: ControllerExperiment,
-  variant: ControllerVariant,
-  results: readonly Result[],
-): string[] {
-  const { unjudgedMax } = experiment;
-  const title = titleOf(experiment, variant);
-  const verdicts = results.map(({ verdict }) => verdict);
-  const outcomes = verdicts.map((verdict) => decideControllerOutcome(variant, verdict, unjudgedMax));
-  const worst = worstControllerOutcome(outcomes);
-  return [
-    summaryOf(title, results),
-    `\n${formatTextTable(faultTableRows(variant, verdicts))}\n`,
-    ...formatMeasuredTiming(verdicts),
-    ...formatIgnoredDifferences(verdicts),
-    ...formatInconclusiveReasons(verdicts, unjudgedMax),
-    `${OUTCOME_MARKS[worst]} ${title}: ${summarizeControllerVerdict(variant, verdicts[outcomes.indexOf(worst)]!, unjudgedMax)}\n`,
-  ];
-}
-
 const titleOf = ({ name, variants }: ControllerExperiment, variant: ControllerVariant): string =>
   variants.length > 1 ? `${name}, ${variant.name}` : name;
 
-function summaryOf(title: string, results: readonly Result[]): string {
-  const sum = (of: (result: Result) => number): number => results.reduce((total, one) => total + of(one), 0);
-  const faulted = sum(({ verdict }) => verdict.played.length + verdict.notReached.length);
-  const runs = `${sum(({ verdict }) => verdict.references)} runs without faults, ${faulted} with one`;
-  return `${title}: ${results[0]?.verdict.writes} writes; ${runs}; ${(sum(({ tookMs }) => tookMs) / 1000).toFixed(1)} s`;
-}
-
-async function replay(
-  { experiment: path, variant: name, seed, finding }: LabFindingFile,
+/** Plays the one fault of a finding again, with the experiment's file as it is now. Returns undefined for another file. */
+export async function replayControllerFinding(
+  path: string,
   flags: ParsedFlags,
   signal: AbortSignal,
-): Promise<ControllerOutcome> {
-  for (const flag of ['junit', 'minutes'].filter((one) => flags.values[one] !== undefined))
-    throw new UsageError(`--${flag} is not for the replay of a finding; leave it out`);
-  const experiment = loadControllerExperiment(path);
-  const variant = variantOf(experiment, name);
-  const faults = finding.fault === undefined ? [] : [finding.fault];
-  const verdict = await withTargets(experiment, { flags, signal }, async (trialOf) =>
-    runControllerTrial({ ...(await trialOf(variant, seed)), choose: () => faults }),
+): Promise<number | undefined> {
+  const saved = readLabFindingFile(path);
+  if (saved === undefined) return undefined;
+  refuseOtherFlags(flags, [...Object.keys(VERDICT_FLAGS), 'data', 'port', 'workers'], 'this finding');
+  const experiment = loadControllerExperiment(saved.experiment);
+  const faults = saved.finding.fault === undefined ? [] : [saved.finding.fault];
+  const variant = { ...variantOf(experiment, saved.variant), expect: [], faults: faults.map(({ kind }) => kind) };
+  const writer = await VerdictWriter.open(flags);
+  const startedMs = performance.now();
+  const seen = await withTargets(experiment, { flags, signal }, async (trialOf) =>
+    runControllerTrial({ ...(await trialOf(variant, saved.seed)), accept: [], choose: () => faults }),
   );
-  const [again] = [...verdict.findings, ...verdict.unconfirmed];
-  if (again !== undefined) {
-    printLine(`${formatControllerFinding(again, verdict.steps).join('\n')}\n✘ the finding shows again`);
-    return 'failed';
-  }
-  const isJudged = faults.length === 0 ? !verdict.isInterrupted : inconclusiveReasonsOf(verdict, 0).length === 0;
-  if (isJudged) printLine('✔ the run shows no difference now');
-  else if (verdict.notReached.length === 0)
-    printLine(`${formatInconclusiveReasons([verdict]).join('\n')}\n? not judged`);
-  else printLine(`? not judged: '${faults[0]?.what}' did not happen, so the fault was not played; run ${path} again`);
-  return isJudged ? 'passed' : 'not-judged';
+  // The saved run confirms a difference that shows only once now.
+  const confirmed = { ...seen, findings: [...seen.findings, ...seen.unconfirmed], unconfirmed: [] };
+  writer.add(
+    judgeControllerTrial(confirmed, {
+      variant,
+      title: titleOf(experiment, variant),
+      tookMs: performance.now() - startedMs,
+    }),
+  );
+  return writer.finish({
+    ...experiment,
+    again: replayCommandOf(path),
+    source: readExperimentFileText(saved.experiment),
+  });
 }
 
 function variantOf({ name: title, variants }: ControllerExperiment, name: string): ControllerVariant {
@@ -245,8 +157,8 @@ async function withTargets<T>(
   { flags, signal }: { flags: ParsedFlags; signal: AbortSignal },
   play: (trialOf: (variant: ControllerVariant, seed: number) => Promise<ControllerTrial>) => Promise<T>,
 ): Promise<T> {
-  const { references, runsMax, quietMs, patienceMs } = experiment;
-  const common = { references, runsMax, quietMs, patienceMs, measuresTimes: true, signal };
+  const { references, runsMax, quietMs, patienceMs, accept } = experiment;
+  const common = { references, runsMax, quietMs, patienceMs, accept, measuresTimes: true, signal };
   const excuse = createDifferenceFilter(experiment.ignore);
   const lanes = lanesOf(experiment, flags);
   const invariants = await invariantsOf(experiment.invariants);
@@ -307,9 +219,10 @@ async function moduleOf(path: string): Promise<ControllerModule> {
 
 async function invariantsOf(path: string | undefined): Promise<Record<string, ClusterInvariant>> {
   if (path === undefined) return {};
-  const functions = Object.entries(await imported(path)).filter(([, one]) => typeof one === 'function');
-  if (functions.length > 0) return Object.fromEntries(functions) as Record<string, ClusterInvariant>;
-  throw wrongFile(`${path} exports no function; an invariant is 'export function name({ objects })'`);
+  const module = await imported(path);
+  const former = invariantsOfExportedFunctions<ObservedObject>(module);
+  const isOnlyFormer = Object.keys(former).length > 0 && !isRecord(module['default']);
+  return isOnlyFormer ? former : { ...invariantsOfModule(path, module['default']), ...former };
 }
 
 async function imported(path: string): Promise<Record<string, unknown>> {

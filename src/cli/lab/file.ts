@@ -7,21 +7,21 @@ import { dirname, relative, resolve, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isMap, isScalar } from 'yaml';
 import { parseSingleYamlDocument } from '#src/base/yaml-document.ts';
-import { EXPERIMENT_CHARACTERS_MAX } from '#src/lab/fields.ts';
+import { EXPERIMENT_CHARACTERS_MAX, topLevelFieldNames } from '#src/lab/fields.ts';
 import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';
 import { isApplicationExperiment } from '#src/lab/application/experiment.ts';
-import { isControllerExperiment } from '#src/lab/controllers/read.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import { FULL_NODE_SIM_FAULTS } from '#src/lab/simulated/nodes/faults.ts';
 import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
+import type { StoryFiles } from '#src/lab/story/read-manifests.ts';
 import { SITE_FAULTS } from '#src/sim/sites/site-faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 import { isCourseProgramName } from './programs.ts';
 import { decodeText } from '#src/base/text.ts';
-import { readTextFile } from '#src/host/user-files.ts';
+import { readTextFile, manifestFilesIn } from '#src/host/user-files.ts';
 
 /** The settings of the scheduler that an experiment can change. */
 const WORKLOAD_SETTINGS = {
@@ -70,10 +70,8 @@ export function experimentPath(given: string): string {
 
 /** Parses an experiment from text; paths in it are relative to `path`. Faults: LAB_FILE. */
 export function parseExperimentText(path: string, text: string, onFile?: (path: string) => void): Experiment {
-  if (isControllerExperiment(text))
-    throw new UsageError(`${path} is an experiment on a controller; only 'lab run' plays it`);
-  if (isApplicationExperiment(text))
-    throw new UsageError(`${path} is an experiment on an application; only 'lab run' plays it`);
+  const kind = experimentKindOf(text);
+  if (kind !== 'measurement') throw new UsageError(`${path} is ${EXPERIMENT_KINDS[kind]}; only 'lab run' plays it`);
   const locate = (module: string): string | undefined => {
     const there = resolveExperimentFile(path, module);
     if (there !== undefined) onFile?.(there);
@@ -92,12 +90,27 @@ export function parseExperimentText(path: string, text: string, onFile?: (path: 
   });
 }
 
-/**
- * Returns true if a file is a controller experiment, or a failure that such an experiment has saved. Faults:
- * UsageError.
- */
-export const isControllerExperimentFile = (path: string): boolean =>
-  isControllerExperiment(readExperimentFileText(path));
+export const EXPERIMENT_KINDS = {
+  application: 'an experiment on an application',
+  controller: 'an experiment on a controller',
+  story: 'a story',
+  measurement: 'a measurement',
+};
+
+/** Tells the kind of an experiment by its fields. */
+export function experimentKindOf(text: string): keyof typeof EXPERIMENT_KINDS {
+  const fields = new Set(topLevelFieldNames(text));
+  if (isApplicationExperiment(text)) return 'application';
+  if (fields.has('controller') || fields.has('finding')) return 'controller';
+  return !fields.has('tier') && (fields.has('story') || fields.has('setup')) ? 'story' : 'measurement';
+}
+
+export const storyFilesBeside = (path: string): StoryFiles => ({
+  directory: resolve(dirname(path)),
+  locate: (name) => resolveExperimentFile(path, name),
+  read: readExperimentFileText,
+  manifestsIn: manifestFilesIn,
+});
 
 /** The absolute path of a file that the experiment at `path` names; undefined if there is none. */
 export function resolveExperimentFile(path: string, name: string): string | undefined {

@@ -1,15 +1,17 @@
-/**
- * Writes and reads the "finding" files of controller experiments. Each records a controller failure that the experiment
- * found, and what is needed to replay it.
- */
+/** Writes the files from which `lab replay` plays a finding again, and reads those of experiments on a controller. */
 import { mkdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import type { ControllerFinding } from '#src/lab/controllers/controllers.ts';
 import { CONTROLLER_FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
-import { UsageError } from '../usage.ts';
+import { presentFaultName } from '#src/lab/story/former-forms.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
+import { UsageError, type ParsedFlags, quoteShellWord, readTextFlag } from '../usage.ts';
 import { readExperimentFileText } from './file.ts';
+
+const NAME_PART_MAX = 70;
 
 export interface LabFindingFile {
   /** The path of the experiment. On disk it is stored relative to the file that records the failure. */
@@ -21,22 +23,33 @@ export interface LabFindingFile {
   finding: ControllerFinding;
 }
 
-/**
- * Writes the file for a failure that a controller experiment found, and returns its path. `name` is the experiment's
- * name, and `number` counts the variant's failures.
- */
-export async function writeLabFindingFile(
-  found: LabFindingFile,
-  { folder, name, number }: { folder: string; name: string; number: number },
+const folderOf = (flags: ParsedFlags): string => readTextFlag(flags, 'findings', 'findings');
+
+export const replayCommandOf = (path: string): string => `${KONTIKI_INVOCATION} lab replay ${quoteShellWord(path)}`;
+
+/** Writes a file below `--findings` whose name is made of `words`, and returns its path. Faults: UsageError. */
+export async function saveFinding(
+  flags: ParsedFlags,
+  words: readonly (string | number)[],
+  content: object,
 ): Promise<string> {
+  const folder = folderOf(flags);
   await mkdir(folder, { recursive: true }).catch((error: unknown) => {
     throw new UsageError(`--findings ${folder} cannot be made: ${errorMessageOf(error)}`);
   });
-  const words = [name, found.variant, found.finding.fault?.kind ?? 'no-fault', number];
-  const path = join(folder, `${words.join('-').replace(/[^\w-]+/g, '-')}.json`);
-  const content = { ...found, experiment: relative(folder, found.experiment) };
+  const name = words.map((word) => String(word).slice(0, NAME_PART_MAX)).join('-');
+  const path = join(folder, `${name.replace(/[^\w-]+/g, '-')}.json`);
   await writeOutputFile(path, `${JSON.stringify(content, undefined, 2)}\n`);
   return path;
+}
+
+/** `name` is the experiment's name, and `number` counts the variant's findings. */
+export function writeLabFindingFile(
+  found: LabFindingFile,
+  { flags, name, number }: { flags: ParsedFlags; name: string; number: number },
+): Promise<string> {
+  const content = { ...found, experiment: relative(folderOf(flags), found.experiment) };
+  return saveFinding(flags, [name, found.variant, found.finding.fault?.kind ?? 'no-fault', number], content);
 }
 
 /**
@@ -44,9 +57,10 @@ export async function writeLabFindingFile(
  * Faults: UsageError.
  */
 export function readLabFindingFile(path: string): LabFindingFile | undefined {
-  const file = jsonOf(readExperimentFileText(path)) as Partial<LabFindingFile> | null | undefined;
+  const file = readJsonObject(path) as Partial<LabFindingFile> | undefined;
   if (file?.finding === undefined) return undefined;
   const fault = file.finding?.fault;
+  if (isRecord(fault)) Object.assign(fault, { kind: presentFaultName(fault.kind) });
   const checks = {
     experiment: typeof file.experiment === 'string',
     variant: typeof file.variant === 'string',
@@ -62,9 +76,12 @@ export function readLabFindingFile(path: string): LabFindingFile | undefined {
   return { ...(file as LabFindingFile), experiment: relative('.', resolve(dirname(path), file.experiment!)) };
 }
 
-function jsonOf(text: string): unknown {
+/** Returns undefined if the file holds no JSON object. Faults: UsageError. */
+export function readJsonObject(path: string): Record<string, unknown> | undefined {
+  const text = readExperimentFileText(path);
   try {
-    return JSON.parse(text);
+    const value: unknown = JSON.parse(text);
+    return isRecord(value) ? value : undefined;
   } catch {
     // The text is not JSON, so it is a YAML experiment.
     return undefined;

@@ -1,49 +1,58 @@
 /**
- * `kontiki lab`: runs experiments. An experiment file describes the variants to test and the simulated environment
- * (src/lab/read.ts). Worker processes on all cores execute the runs; the result is a table, a verdict, and optionally
- * an HTML page.
- * Read next: workers.ts (processes), player.ts (one run), local.ts (real nodes), src/lab/experiment.ts.
+ * `kontiki lab`: tells the kind of an experiment's file, and hands it to the command of that kind.
+ * Read next: story.ts, controllers.ts, application/command.ts, measurement.ts; verdict-writer.ts (what they all print).
  */
 import { resolve } from 'node:path';
-import { isApplicationExperiment } from '#src/lab/application/experiment.ts';
 import type { CommandUsageForm } from '../help.ts';
-import { type ParsedFlags, readFlags, requireSubcommand, readTextFlag, UsageError } from '../usage.ts';
+import { type ParsedFlags, readFlags, requireSubcommand, readTextFlag, type FlagTable } from '../usage.ts';
 import { LAB_PACK_FLAGS, LAB_VERIFY_FLAGS, labPackCommand, labVerifyCommand } from './archive.ts';
 import { APPLICATION_RUN_FLAGS } from './application/flags.ts';
 import { LAB_COURSE_FLAGS, labCourseCommand } from './course.ts';
 import { EarlyEnd, SIGNALLED } from './early-end.ts';
-import { experimentPath, isControllerExperimentFile, readExperimentFileText } from './file.ts';
+import { experimentPath, readExperimentFileText, EXPERIMENT_KINDS, experimentKindOf } from './file.ts';
 import { stopExperiment, stopParallelRunClusters } from './local-cluster.ts';
 import { compareResultsCommand, measurementCommand } from './measurement.ts';
-import { CONTROLLER_FLAGS, LAB_DATA_FLAG, MEASUREMENT_FLAGS } from './run-flags.ts';
+import {
+  CONTROLLER_FLAGS,
+  LAB_DATA_FLAG,
+  MEASUREMENT_FLAGS,
+  refuseOtherFlags,
+  REPLAY_FLAGS,
+  STORY_FLAGS,
+} from './run-flags.ts';
 import { LAB_TRACE_FLAGS, labTraceCommand } from './trace.ts';
 import { LAB_INIT_FLAGS, labInitCommand } from './init.ts';
 
-/** The flags are read before the file tells its kind. Of those that several kinds have, the simulator's defaults hold. */
-const ANY_RUN_FLAGS = { ...APPLICATION_RUN_FLAGS, ...CONTROLLER_FLAGS, ...MEASUREMENT_FLAGS };
+const RUN_FLAGS = {
+  story: STORY_FLAGS,
+  controller: CONTROLLER_FLAGS,
+  application: APPLICATION_RUN_FLAGS,
+  measurement: MEASUREMENT_FLAGS,
+};
+/** The flags are read before the file tells its kind. */
+const ANY_RUN_FLAGS = Object.assign({}, ...Object.values(RUN_FLAGS)) as FlagTable;
 
 export const LAB_USAGE_FORMS: readonly CommandUsageForm[] = [
   {
     names: 'run FILE',
     flags: MEASUREMENT_FLAGS,
-    notes: ['FILE: an experiment on Kontiki itself, as lab init writes one'],
+    notes: [
+      'FILE: a measurement of Kontiki itself, as lab init writes one',
+      'exit code of every run and replay: 0 passed, 1 failed, 2 a mistake, 3 not judged',
+    ],
+  },
+  { names: 'run STORY-FILE', flags: STORY_FLAGS, notes: ["STORY-FILE: an experiment with 'setup' or 'story'"] },
+  {
+    names: 'run CONTROLLER-FILE',
+    flags: CONTROLLER_FLAGS,
+    notes: ["CONTROLLER-FILE: a story with the field 'controller'"],
   },
   {
     names: 'run APPLICATION-FILE',
     flags: APPLICATION_RUN_FLAGS,
-    notes: [
-      "APPLICATION-FILE: an experiment with the field 'application'",
-      'exit code: 0 passed, 1 failed, 2 a mistake in the file or its commands, 3 not judged',
-    ],
+    notes: ["APPLICATION-FILE: an experiment with the field 'application'"],
   },
-  {
-    names: 'run CONTROLLER-FILE',
-    flags: CONTROLLER_FLAGS,
-    notes: [
-      "CONTROLLER-FILE: an experiment with the field 'controller', or one of its findings, which is replayed",
-      'exit code: 0 passed, 1 failed, 3 not judged',
-    ],
-  },
+  { names: 'replay FINDING', flags: REPLAY_FLAGS, notes: ['FINDING: what lab run or sim has saved'] },
   {
     names: 'compare FILE [FILE ...]',
     flags: MEASUREMENT_FLAGS,
@@ -71,6 +80,7 @@ export const LAB_USAGE_FORMS: readonly CommandUsageForm[] = [
 
 const TASKS = {
   run: (args: string[]) => runCommand(args, { compares: false }),
+  replay: replayCommand,
   compare: compareCommand,
   stop: stopCommand,
   trace: labTraceCommand,
@@ -80,7 +90,6 @@ const TASKS = {
   init: labInitCommand,
 };
 
-/** Runs `kontiki lab`. The exit code is 1 if a variant could not be measured or an expectation does not hold. */
 export async function labCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
   return TASKS[requireSubcommand(given, Object.keys(TASKS) as (keyof typeof TASKS)[])](rest);
@@ -107,18 +116,27 @@ async function compareCommand(args: string[]): Promise<number> {
 }
 
 async function runCommand(args: string[], { compares }: { compares: boolean }): Promise<number> {
-  const flags = readFlags(args, compares ? MEASUREMENT_FLAGS : ANY_RUN_FLAGS, 1);
-  const path = experimentPath(flags.positionals[0] ?? '');
-  // Both are imported on demand: experiments on controllers load the API server and all controllers.
-  if (!compares && isApplicationExperiment(readExperimentFileText(path)))
-    return runToVerdict((await import('./application/command.ts')).applicationExperimentCommand, { path, flags });
-  for (const name of Object.keys(flags.values).filter((one) => !(one in MEASUREMENT_FLAGS || one in CONTROLLER_FLAGS)))
-    throw new UsageError(`--${name} is for experiments on an application, and ${path} has no field 'application'`);
-  if (!compares && isControllerExperimentFile(path))
-    return runToVerdict((await import('./controllers.ts')).controllerExperimentCommand, { path, flags });
-  for (const name of ['variant', 'minutes', 'junit'].filter((one) => flags.values[one] !== undefined))
-    throw new UsageError(`--${name} is for experiments on a controller, and ${path} has no field 'controller'`);
-  return measurementCommand(path, flags, { compares });
+  const given = readFlags(args, compares ? MEASUREMENT_FLAGS : ANY_RUN_FLAGS, 1);
+  const path = experimentPath(given.positionals[0] ?? '');
+  const kind = compares ? 'measurement' : experimentKindOf(readExperimentFileText(path));
+  refuseOtherFlags(given, Object.keys(RUN_FLAGS[kind]), EXPERIMENT_KINDS[kind]);
+  const flags = { ...given, table: RUN_FLAGS[kind] };
+  // Imported on demand, since stories load the API server and all controllers.
+  switch (kind) {
+    case 'story':
+      return runToVerdict((await import('./story.ts')).storyCommand, { path, flags });
+    case 'controller':
+      return runToVerdict((await import('./controllers.ts')).controllerExperimentCommand, { path, flags });
+    case 'application':
+      return runToVerdict((await import('./application/command.ts')).applicationExperimentCommand, { path, flags });
+    case 'measurement':
+      return measurementCommand(path, flags, { compares });
+  }
+}
+
+async function replayCommand(args: string[]): Promise<number> {
+  const flags = readFlags(args, REPLAY_FLAGS, 1);
+  return runToVerdict((await import('./replay.ts')).replayFinding, { path: flags.positionals[0]!, flags });
 }
 
 async function runToVerdict(
@@ -129,8 +147,7 @@ async function runToVerdict(
   const stop = new AbortController();
   end.onEnd = () => stop.abort();
   end.isPatient = true;
-  const code = await command(path, flags, stop.signal);
-  end.forget();
+  const code = await command(path, flags, stop.signal).finally(() => end.forget());
   if (end.signal !== undefined) process.exit(SIGNALLED + end.signal);
   return code;
 }

@@ -87,7 +87,7 @@ function hostOf(
       const url = nodeApiUrl(nodes[turn % nodes.length]!) + path;
       return http.open({ method: 'GET', url, isInCluster: true, ...credentials, timeoutMs: TIMEOUT_MS });
     },
-    async call(turn, method, path, body) {
+    async call(turn, method, path, body, type = contentTypeOf(method)) {
       const node = nodes[turn % nodes.length];
       if (node === undefined) return { status: 0, body: undefined };
       const write: LocalLoad['writes'][number] = { askedMs: Date.now() };
@@ -97,7 +97,7 @@ function hostOf(
           method,
           url: nodeApiUrl(node) + path,
           isInCluster: true,
-          headers: { accept: 'application/json', 'content-type': contentTypeOf(method) },
+          headers: { accept: 'application/json', 'content-type': type },
           ...(body === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(body)) }),
           ...credentials,
           timeoutMs: TIMEOUT_MS,

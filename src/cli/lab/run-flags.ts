@@ -1,5 +1,8 @@
 /** The flags of `lab run` for each kind of experiment; those for applications are in application/flags.ts. */
+import { STORY_TARGETS } from '#src/lab/story/engines.ts';
+import { type ParsedFlags, UsageError } from '../usage.ts';
 import { APPLICATION_RUN_FLAGS } from './application/flags.ts';
+import { VERDICT_FLAGS } from './verdict-writer.ts';
 
 export const LAB_DATA_FLAG = {
   type: 'string',
@@ -59,10 +62,49 @@ export const CONTROLLER_FLAGS = {
     value: 'MINUTES',
     meaning: 'play the most promising places first, and begin none after this time',
   },
-  findings: { type: 'string', value: 'DIR', default: 'findings', meaning: 'the folder for findings' },
-  json: { type: 'string', value: 'FILE', meaning: 'write the verdicts (- for stdout)' },
-  junit: APPLICATION_RUN_FLAGS.junit,
   data: { ...MEASUREMENT_FLAGS.data, meaning: "for a controller that is a program: the cluster's data directory" },
   port: { type: 'string', value: 'PORT', meaning: "for a controller that is a program: the cluster's first port" },
-  quiet: MEASUREMENT_FLAGS.quiet,
+  ...VERDICT_FLAGS,
 } as const;
+
+export const STORY_FLAGS = {
+  target: {
+    type: 'string',
+    value: 'TARGET',
+    default: 'exhaustive',
+    choices: STORY_TARGETS,
+    meaning: 'exhaustive: every order of steps; simulator: whole nodes; local: real processes',
+  },
+  seconds: {
+    type: 'string',
+    value: 'S',
+    default: '60',
+    meaning: 'with --target exhaustive: processor time for each story',
+  },
+  sample: { type: 'boolean', meaning: 'with --target exhaustive: take a sample of a story that is too large' },
+  seed: { type: 'string', value: 'N', default: '1', meaning: 'the seed of a sample, or of the first run on nodes' },
+  seeds: { type: 'string', value: 'COUNT', meaning: 'the number of runs on nodes (default: 10 simulated, 3 real)' },
+  data: MEASUREMENT_FLAGS.data,
+  port: MEASUREMENT_FLAGS.port,
+  ...VERDICT_FLAGS,
+} as const;
+
+export const REPLAY_FLAGS = {
+  target: {
+    type: 'string',
+    value: 'TARGET',
+    choices: ['simulator', 'local'],
+    meaning: 'try the finding of a story or a measurement on simulated nodes, or on real processes',
+  },
+  seeds: STORY_FLAGS.seeds,
+  workers: MEASUREMENT_FLAGS.workers,
+  data: MEASUREMENT_FLAGS.data,
+  port: MEASUREMENT_FLAGS.port,
+  ...VERDICT_FLAGS,
+} as const;
+
+/** Refuses each given flag that is not `taken`, since it would have no effect. Faults: UsageError. */
+export function refuseOtherFlags({ values }: ParsedFlags, taken: readonly string[], subject: string): void {
+  const other = Object.keys(values).find((name) => !taken.includes(name));
+  if (other !== undefined) throw new UsageError(`--${other} is not for ${subject}; leave it out`);
+}

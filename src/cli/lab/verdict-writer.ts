@@ -1,10 +1,12 @@
 /** Writes the verdicts of any experiment: to the terminal, to the files that flags name, and as the exit code. */
+import { readTextFile } from '#src/host/user-files.ts';
 import { renderVerdictPage, type VerdictPage } from '#src/lab/verdict/html.ts';
 import { formatVerdictsAsJunit } from '#src/lab/verdict/junit.ts';
 import { formatVerdict } from '#src/lab/verdict/text.ts';
 import { type LabVerdict, OUTCOME_EXIT_CODES, worstOutcome } from '#src/lab/verdict/verdict.ts';
 import { type CommandOutput, resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
-import type { ParsedFlags } from '../usage.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
+import { type ParsedFlags, quoteShellWord } from '../usage.ts';
 
 export const VERDICT_FLAGS = {
   json: { type: 'string', value: 'FILE', meaning: 'write the verdicts and all results (- for stdout)' },
@@ -58,4 +60,15 @@ export class VerdictWriter {
     });
     return OUTCOME_EXIT_CODES[isWritten ? outcome : worstOutcome([outcome, 'not-judged'])];
   }
+}
+
+/** Returns the command that repeats this run without writing its reports, and the text of its file. */
+export function reportOfRun(path: string, { given = [] }: ParsedFlags): Pick<VerdictPage, 'again' | 'source'> {
+  const words = given.flatMap(({ name, value }) =>
+    name in VERDICT_FLAGS ? [] : [`--${name}`, ...(value === undefined ? [] : [value])],
+  );
+  return {
+    again: `${KONTIKI_INVOCATION} lab run ${[path, ...words].map(quoteShellWord).join(' ')}`,
+    source: readTextFile(path),
+  };
 }

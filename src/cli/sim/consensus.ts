@@ -43,7 +43,7 @@ export async function runConsensusSimulation(seed: number, wanted: SimOptions): 
 /** Replays a recorded consensus test case from a file. */
 export async function replayConsensusCaseFile(path: string, write: (value: unknown) => Promise<void>): Promise<number> {
   const startedMs = performance.now();
-  const result = await runConsensusCase(await caseFrom(path));
+  const result = await runConsensusCase(await readConsensusCaseFile(path));
   console.log(
     linesOf(result, performance.now() - startedMs, [`again: ${KONTIKI_INVOCATION} sim --faults ${path}`]).join('\n'),
   );
@@ -130,7 +130,7 @@ const KNOBS: Partial<Record<keyof ConsensusSimCase['knobs'], 'number' | 'object'
 /**
  * Reads a recorded consensus test case from a file. Faults: UsageError if the file is missing or contains no test case.
  */
-async function caseFrom(path: string): Promise<ConsensusSimCase> {
+export async function readConsensusCaseFile(path: string): Promise<ConsensusSimCase> {
   let read: unknown;
   try {
     read = JSON.parse(await readFile(path, 'utf8'));

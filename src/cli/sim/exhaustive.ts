@@ -1,49 +1,8 @@
-/** What `kontiki sim --search --exhaustive` prints of graphs: what was covered, and which guarantee needs which safeguard. */
+/** `kontiki sim --search --exhaustive --safeguards`: which guarantee needs which safeguard. */
 import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
 import { type SimExhaustiveOptions, searchSimGraph, type SimWorldSearchStats } from '#src/search/search.ts';
-import type { SearchableSimWorld, SimGraphCoverage } from '#src/search/world.ts';
-
-const LINE_WIDTH = 120;
-
-/** Returns the lines on the guarantees, the models and the charts of all searched graphs together. */
-export function describeGraphCoverage(searched: readonly SimWorldSearchStats[]): string[] {
-  const graphs = searched.flatMap(({ graph }) => graph ?? []);
-  if (graphs.length === 0) return [];
-  const union = (of: (graph: (typeof graphs)[number]) => readonly string[]): string[] => [
-    ...new Set(graphs.flatMap(of)),
-  ];
-  const charts = union((graph) => Object.keys(graph.charts)).flatMap((kind) => {
-    const chartsOf = (part: keyof SimGraphCoverage['charts'][string]) =>
-      union((graph) => graph.charts[kind]?.[part] ?? []);
-    const taken = chartsOf('taken');
-    const never = chartsOf('neverTaken').filter((name) => !taken.includes(name));
-    const lead = `  ${kind}: ${taken.length} of ${taken.length + never.length} taken`;
-    return never.length === 0 ? [lead] : wrap(`${lead}; never:`, never);
-  });
-  return [
-    ...wrap(
-      'checked:',
-      union(({ guarantees }) => guarantees),
-    ),
-    ...wrap(
-      'models, not the production code:',
-      union(({ models }) => models),
-    ),
-    'transitions of the charts:',
-    ...charts,
-  ];
-}
-
-function wrap(lead: string, items: readonly string[]): string[] {
-  const lines = [lead];
-  items.forEach((item, at) => {
-    const word = `${item}${at < items.length - 1 ? ',' : ''}`;
-    if (lines.at(-1)!.length + word.length >= LINE_WIDTH) lines.push(`    ${word}`);
-    else lines[lines.length - 1] += ` ${word}`;
-  });
-  return lines;
-}
+import type { SearchableSimWorld } from '#src/search/world.ts';
 
 /** What became of a guarantee: it holds in all states, breaks after so many steps, or is unknown for lack of time. */
 type Cell = 'holds' | 'unknown' | number;

@@ -5,10 +5,15 @@
  */
 import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { adviseOnCutSearch, listChartCoverage } from '#src/lab/exhaustive/exhaustive.ts';
+import { decideStoryVerdict } from '#src/lab/story/verdict.ts';
+import { isExperimentMistake } from '#src/lab/verdict/mistakes.ts';
+import { formatCheckCounts, formatModels, formatVerdict, wrapList } from '#src/lab/verdict/text.ts';
+import { type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
+import type { ActorsSimWorld } from '#src/search/actors/world.ts';
 import { describeSimCase, shrinkSimCounterexample } from '#src/search/finding.ts';
-import { GRAPH_STATES_MAX } from '#src/search/graph.ts';
 import {
   searchSimWorldsByCoverage,
   searchSimWorldsExhaustively,
@@ -16,6 +21,7 @@ import {
   type SimWorldSearchStats,
 } from '#src/search/search.ts';
 import type { SearchableSimWorld, SimCounterexample } from '#src/search/world.ts';
+import { sumCheckCounts } from '#src/sim/check.ts';
 import { resolveOutputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import {
@@ -28,7 +34,7 @@ import {
 } from '../usage.ts';
 import { readActorStories } from './actor-stories.ts';
 import { BUILT_IN_CONSENSUS_CORE_NAME, parseConsensusCoreChoice } from './cores.ts';
-import { compareSafeguards, describeGraphCoverage, formatSafeguardTable } from './exhaustive.ts';
+import { compareSafeguards, formatSafeguardTable } from './exhaustive.ts';
 import { readSavedSimulationCase } from './saved-case.ts';
 import { runWithWatchdog, sendWatchdogHeartbeat } from './watchdog.ts';
 import {
@@ -102,11 +108,11 @@ export async function simSearchCommand(flags: ParsedFlags): Promise<number> {
   refuseMixtures(flags);
   const code = codeOf(flags);
   const { replay, file } = flags.values;
-  const stories = typeof file === 'string' ? readActorStories(file) : undefined;
+  const stories = typeof file === 'string' ? await refusingBadInput(async () => readActorStories(file)) : undefined;
   return await refusingBadInput(() =>
     typeof replay === 'string'
       ? replayFile(replay, code)
-      : runWithWatchdog(modulesOf(code, stories), () => searchWorlds(flags, code, stories)),
+      : runWithWatchdog(userModulesOf(code, stories), () => searchWorlds(flags, code, stories)),
   );
 }
 
@@ -115,12 +121,12 @@ export async function refusingBadInput<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
-    const isBadInput = ['LAB_RULES', 'LAB_LIFECYCLE', 'SIM_STORY'].some((name) => isFault(error, name));
+    const isBadInput = isExperimentMistake(error);
     throw isBadInput ? new UsageError(errorMessageOf(error)) : error;
   }
 }
 
-const modulesOf = ({ rules, core }: CodeUnderTest, stories: readonly ActorStory[] = []): string[] =>
+export const userModulesOf = ({ rules, core }: CodeUnderTest, stories: readonly ActorStory[] = []): string[] =>
   [...new Set([rules, core, ...stories.flatMap(({ lifecycle, invariants }) => [lifecycle, invariants])])].filter(
     (path): path is string => typeof path === 'string' && path !== BUILT_IN_CONSENSUS_CORE_NAME,
   );
@@ -165,25 +171,46 @@ async function searchWorlds(flags: ParsedFlags, code: CodeUnderTest, stories?: r
     print(
       out === undefined
         ? 'to save the case, add --json FILE'
-        : `again: ${KONTIKI_INVOCATION} sim --replay ${quoteShellWord(readTextFlag(flags, 'json', ''))}`,
+        : `again: ${KONTIKI_INVOCATION} lab replay ${quoteShellWord(readTextFlag(flags, 'json', ''))}`,
     );
     return 1;
   }
   for (const mark of missed) print(`  never reached: ${mark}`);
-  if (values['quiet'] !== true) for (const line of describeGraphCoverage(searched)) print(line);
+  const ofStories = judgeSearchedStories(worlds, { isExhaustive, stories });
+  if (values['quiet'] !== true) for (const line of describeCoverage(searched, ofStories)) print(line);
   const cut = searched.find(({ bounds }) => bounds?.isComplete === false);
+  const unjudged = ofStories.find(({ outcome }) => outcome !== 'passed');
   if (isInterrupted) print('interrupted; no guarantee was broken so far');
-  else if (cut === undefined) print('✔ no guarantee was broken');
-  else {
-    const isTooLarge = cut.graph !== undefined && cut.coverage.states >= GRAPH_STATES_MAX;
-    const advice = isTooLarge ? 'allow fewer faults, or leave out --exhaustive to sample' : 'give more --seconds';
-    const cutOff = cut.graph?.cutOff ?? 0;
-    print(`✘ not all states were visited; ${cutOff > 0 ? `maxPods has cut off ${cutOff}: raise it` : advice}`);
-  }
+  else if (cut !== undefined) print(`✘ not all states were visited; ${adviseOnCutSearch(cut)}`);
+  else print(unjudged === undefined ? '✔ no guarantee was broken' : formatVerdict(unjudged)[0]!);
   await write({ seed, worlds: searched.map(figuresOf), marksMissed: missed });
   if (isInterrupted) return INTERRUPTED;
-  return cut !== undefined || (values['coverage'] === true && missed.length > 0) ? 1 : 0;
+  if (cut !== undefined || (values['coverage'] === true && missed.length > 0)) return 1;
+  return OUTCOME_EXIT_CODES[unjudged?.outcome ?? 'passed'];
 }
+
+/** Returns a verdict for each written story that was searched without a finding. Drawn stories get none. */
+function judgeSearchedStories(
+  worlds: readonly (SearchableSimWorld | ActorsSimWorld)[],
+  { isExhaustive, stories }: { isExhaustive: boolean; stories: readonly ActorStory[] | undefined },
+): LabVerdict[] {
+  const tallies = worlds.flatMap((world) =>
+    'tallies' in world && (isExhaustive || stories) ? [...world.tallies] : [],
+  );
+  return tallies.map(([story, tally]) => decideStoryVerdict(story, { tally, extent: 'the search' }, 0));
+}
+
+const describeCoverage = (searched: readonly SimWorldSearchStats[], verdicts: readonly LabVerdict[]): string[] => [
+  ...wrapList(
+    'accepted:',
+    verdicts.flatMap(({ findings }) => findings.map(({ cause }) => cause)),
+  ),
+  ...formatCheckCounts(sumCheckCounts(verdicts.flatMap(({ checks }) => checks))),
+  ...formatModels([...new Set(verdicts.flatMap(({ models }) => models))]),
+  ...listChartCoverage(searched).flatMap(({ kind, taken, all, never }) =>
+    wrapList(`transitions of ${kind}: ${taken} of ${all} taken; never:`, never.length === 0 ? ['none'] : never),
+  ),
+];
 
 /** Runs a search. The first Ctrl-C stops it as if its time were up; a second Ctrl-C exits the process. */
 async function untilInterrupt<T>(search: (signal: AbortSignal) => Promise<T>): Promise<T & { isInterrupted: boolean }> {
@@ -260,7 +287,9 @@ function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
 const loaded = (names: readonly string[], code: CodeUnderTest): Promise<SearchableSimWorld[]> =>
   Promise.all(names.map((name) => loadSimWorld(name, code)));
 
-function graphProgress(print: ((line: string) => void) | undefined): NonNullable<SimExhaustiveOptions['during']> {
+export function graphProgress(
+  print: ((line: string) => void) | undefined,
+): NonNullable<SimExhaustiveOptions['during']> {
   let nextSeconds = 0;
   let lastStates = Infinity;
   return async ({ states, waiting }) => {
@@ -343,7 +372,7 @@ async function replayFile(path: string, given: CodeUnderTest): Promise<number> {
       throw new UsageError(`${path} is a case of the world '${saved.world}', which takes no --${part}; leave it out`);
     Object.assign(code, { [part]: given[part] });
   }
-  return runWithWatchdog(modulesOf(code, saved.world === 'actors' ? [saved.setup as ActorStory] : []), async () => {
+  return runWithWatchdog(userModulesOf(code, saved.world === 'actors' ? [saved.setup as ActorStory] : []), async () => {
     const [world] = await loaded([saved.world], code);
     const { lines, broken } = await describeSimCase(world!, saved).catch((error: unknown) => {
       throw new UsageError(

@@ -7,7 +7,7 @@ import type { WatchdogThreadData } from './watchdog.ts';
 const POLL_MS = 250;
 const STDERR = 2;
 
-const { beats, seconds, message } = workerData as WatchdogThreadData;
+const { beats, seconds, message, exitCode } = workerData as WatchdogThreadData;
 let last = { beats: Atomics.load(beats, 0), usage: process.cpuUsage() };
 
 const timer = setInterval(() => {
@@ -22,6 +22,6 @@ const timer = setInterval(() => {
   // In a worker, `process.exit` would end only this thread, so use the inspector to interrupt the main thread.
   const session = new Session();
   session.connectToMainThread();
-  session.post('Runtime.evaluate', { expression: 'process.exit(1)' });
+  session.post('Runtime.evaluate', { expression: `process.exit(${exitCode})` });
   session.disconnect();
 }, POLL_MS);

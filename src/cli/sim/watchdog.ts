@@ -16,6 +16,7 @@ export interface WatchdogThreadData {
   beats: Int32Array;
   seconds: number;
   message: string;
+  exitCode: number;
 }
 
 const beats = new Int32Array(new SharedArrayBuffer(4));
@@ -27,11 +28,11 @@ export const sendWatchdogHeartbeat = (): void => void Atomics.add(beats, 0, 1);
 export async function runWithWatchdog<T>(
   modules: readonly string[],
   work: () => Promise<T>,
-  seconds = HUNG_SECONDS,
+  { seconds = HUNG_SECONDS, exitCode = 1 } = {},
 ): Promise<T> {
   if (modules.length === 0) return work();
   const message = `✘ a call has not returned after ${seconds} s of processor time; look for an endless loop in ${modules.join(' or ')}`;
-  const workerData: WatchdogThreadData = { beats, seconds, message };
+  const workerData: WatchdogThreadData = { beats, seconds, message, exitCode };
   const worker = new Worker(new URL('./watchdog-thread.ts', import.meta.url), { workerData, execArgv: [] });
   const timer = setInterval(sendWatchdogHeartbeat, BEAT_MS);
   try {

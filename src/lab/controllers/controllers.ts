@@ -8,6 +8,7 @@
  * (the faults), run.ts, reference.ts (the comparison), timing.ts, verdict.ts, read.ts.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
+import type { CheckCount } from '#src/sim/check.ts';
 import type { ControllerVariant } from './experiment.ts';
 import { type PlannedControllerFault, planControllerFaults } from './faults.ts';
 import { rankPlannedFaults } from './ranking.ts';
@@ -45,6 +46,7 @@ export interface ControllerTrial extends ControllerTimingSetup {
   references: number;
   runsMax: number;
   invariants?: Readonly<Record<string, ClusterInvariant>>;
+  accept?: readonly string[];
   excuse?: DifferenceFilter;
   /** Selects the faults to run instead of the full plan, for a replay or a sample. */
   choose?: (planned: PlannedControllerFault[]) => PlannedControllerFault[];
@@ -64,7 +66,10 @@ export function runControllerTrial(trial: ControllerTrial): Promise<ControllerVe
   return new Examination(trial).play();
 }
 
-type Observations = Omit<ControllerVerdict, 'timing' | 'notPlayed' | 'leftOut' | 'disagreements' | 'references'>;
+type Observations = Omit<
+  ControllerVerdict,
+  'timing' | 'notPlayed' | 'leftOut' | 'disagreements' | 'references' | 'checks' | 'models'
+>;
 
 class Examination {
   readonly #trial: ControllerTrial;
@@ -78,7 +83,9 @@ class Examination {
     findings: [],
     unconfirmed: [],
     excused: [],
+    accepted: [],
   };
+  readonly #checks = new Map<string, CheckCount>();
   /** The traces of the fault-free runs. */
   readonly #traces: ControllerRunTrace[] = [];
   #reference: FaultFreeReferenceRuns | undefined;
@@ -89,6 +96,8 @@ class Examination {
   constructor(trial: ControllerTrial) {
     this.#trial = trial;
     this.#timing = new WaitTimeEstimator(trial);
+    for (const name of Object.keys(trial.invariants ?? {}))
+      this.#checks.set(name, { name, unit: 'state', applied: 0, isRequired: true });
   }
 
   async play(): Promise<ControllerVerdict> {
@@ -177,6 +186,7 @@ class Examination {
       if (result === 'unconfirmed') this.#seen.unconfirmed.push(finding);
     }
     (trace.reachedInStep === undefined ? this.#seen.notReached : this.#seen.played).push(fault);
+    this.#seen.accepted.push(...trace.accepted);
     this.#seen.excused.push(...trace.excused.map((one) => ({ ...one, fault })));
   }
 
@@ -216,8 +226,16 @@ class Examination {
     waits: ControllerRunWaitTimes,
     faulted?: ControllerRunSetup['faulted'],
   ): Promise<ControllerRunTrace> {
-    const { target, variant, story, seed, invariants = {} } = this.#trial;
-    const setup = { ...waits, story, invariants, isDeterministic: target.isDeterministic, faulted };
+    const { target, variant, story, seed, invariants = {}, accept = [] } = this.#trial;
+    const setup = {
+      ...waits,
+      story,
+      invariants,
+      accept,
+      checks: this.#checks,
+      isDeterministic: target.isDeterministic,
+      faulted,
+    };
     return target.withStage({ variant, seed: seed * 100 + index }, (stage) => new ControllerRun(stage, setup).play());
   }
 
@@ -231,7 +249,7 @@ class Examination {
 
   /** Builds the verdict. Its lists are in the order of the plan, regardless of the order in which runs finished. */
   #verdict(): ControllerVerdict {
-    const { excuse } = this.#trial;
+    const { excuse, target, story } = this.#trial;
     const seen = this.#seen;
     const planned = this.#planned;
     const played = new Set(seen.played);
@@ -242,6 +260,8 @@ class Examination {
     const { varying = [], disagreements = [] } = this.#reference ?? {};
     return {
       ...seen,
+      checks: [...this.#checks.values()],
+      models: [...(target.models ?? []), ...(story.models ?? [])],
       references: this.#traces.length,
       timing: this.#timing.report(),
       played: planned.filter((fault) => played.has(fault)),

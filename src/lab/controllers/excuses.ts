@@ -2,7 +2,7 @@
  * Filters out the differences from the fault-free runs that do not indicate a bug: direct effects of the injected
  * fault, and differences that the experiment ignores.
  */
-import { wildcardSource } from '#src/lab/verdict/accept.ts';
+import { wildcardSource } from '#src/base/wildcards.ts';
 import type { IgnoredDifference } from './experiment.ts';
 import type { DifferenceFilter } from './run.ts';
 

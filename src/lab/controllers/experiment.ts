@@ -1,8 +1,9 @@
 /** The data of a controller experiment: the content of its file, with manifests loaded and paths made absolute. */
 import type { KubeObject } from '#src/api/object.ts';
+import type { StoryStep } from '#src/sim/story/steps.ts';
 
 export const CONTROLLER_FAULT_KINDS = [
-  'crash',
+  'kill',
   'lost-answer',
   'stale-state',
   'missed-state',
@@ -21,7 +22,7 @@ export interface ControllerExperiment {
    * Deployment.
    */
   setup: KubeObject[];
-  story: ControllerScenarioStep[];
+  story: StoryStep[];
   pods: 'pretended' | 'real';
   /** The number of fake nodes. */
   nodes: number;
@@ -31,8 +32,10 @@ export interface ControllerExperiment {
   quietMs?: number;
   /** A difference from the fault-free runs is reported once no object has changed for this long. */
   patienceMs?: number;
+  /** The causes of findings that are known. */
+  accept: string[];
   ignore: IgnoredDifference[];
-  /** The path of a module whose exported functions are invariants. */
+  /** The path of a module with invariants. */
   invariants?: string;
   /** The maximum number of injection points. An experiment with more is rejected. */
   runsMax: number;
@@ -46,6 +49,8 @@ export interface ControllerVariant {
   name: string;
   controller: ControllerSpec;
   faults: ControllerFaultKind[];
+  /** True if the file names the faults. Each must then find a place in the story. */
+  namesFaults?: boolean;
   /**
    * The kinds of fault that are expected to reveal a bug in the controller. If the list is empty, no fault may reveal
    * one.
@@ -61,28 +66,6 @@ export type ControllerSpec =
   | { type: 'run'; command: string[]; directory: string; env: Record<string, string> }
   /** The Deployment is among the manifests of `setup`. */
   | { type: 'deployment'; namespace: string; name: string; env: Record<string, string> };
-
-/**
- * Selects objects. `kind` is anything that kubectl accepts: a kind, a plural or a short name. Without `name`, every
- * object that matches `selector` is selected.
- */
-export interface ScenarioObjectSelector {
-  kind: string;
-  namespace: string;
-  name?: string;
-  selector?: Record<string, string>;
-}
-
-export type ControllerScenarioStep =
-  | { type: 'apply'; objects: KubeObject[] }
-  | { type: 'patch'; target: ScenarioObjectSelector; patch: object; subresource?: string }
-  | { type: 'scale'; target: ScenarioObjectSelector; replicas: number }
-  | { type: 'delete'; target: ScenarioObjectSelector; cascade: 'background' | 'foreground' | 'orphan' }
-  /** Waits until an object exists and has the fields of `until`, or until all selected objects are deleted. */
-  | { type: 'wait'; target: ScenarioObjectSelector; until: object | 'deleted'; timeoutMs: number }
-  | { type: 'sleep'; ms: number }
-  /** Sets the state of Pods on fake nodes (pretended-nodes.ts). */
-  | { type: 'pods'; target: ScenarioObjectSelector; state: string };
 
 /** A rule for differences that are left out of the verdict. `*` matches any text. */
 export interface IgnoredDifference {

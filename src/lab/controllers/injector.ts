@@ -183,7 +183,7 @@ export class ControllerFaultInjector {
       this.reachedInStep = this.#step;
       if (fault.kind === 'lost-answer') return 'lose';
       if (fault.kind === 'stale-state') this.#revisionBeforeWrite = revision;
-      if (fault.kind === 'crash')
+      if (fault.kind === 'kill')
         this.#inBackground(async () => {
           await this.#kill(running);
           await this.#startInstance();

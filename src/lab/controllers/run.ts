@@ -2,14 +2,17 @@
  * Runs a scenario once, with one fault or none. After each step, the run waits until the cluster is quiet and then
  * checks it.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
+import { matchesAnyWildcard } from '#src/base/wildcards.ts';
+import { type CheckCount, countAnswer } from '#src/sim/check.ts';
+import { askInvariant, type StoryInvariant } from '#src/sim/story/invariants.ts';
 import { locateInjectionPoint, type PlannedControllerFault } from './faults.ts';
 import { ControllerFaultInjector } from './injector.ts';
 import type { RandomNamePatterns } from './names.ts';
 import { ObservedCluster } from '#src/lab/story/observed.ts';
 import type { ObservedObject } from '#src/lab/story/pretended-nodes.ts';
 import type { FaultFreeReferenceRuns } from './reference.ts';
-import type { ControllerRunTrace, RunDifference } from './trace.ts';
+import { type ControllerRunTrace, type RunDifference, causeOfDifference } from './trace.ts';
 import type { ControllerTestbed } from './stage.ts';
 import type { ControllerRunWaitTimes } from './timing.ts';
 
@@ -17,6 +20,8 @@ import type { ControllerRunWaitTimes } from './timing.ts';
 const PATIENCES_MAX = 4;
 
 export interface ControllerScenario {
+  /** The parts that it adds to a run, and that are not the production code. */
+  readonly models?: readonly string[];
   /** Runs before the controller starts. */
   prepare(scene: ControllerScenarioContext): Promise<void>;
   /** Runs the steps of the scenario. Faults: LAB_STORY if a step cannot be executed. */
@@ -31,11 +36,7 @@ export interface ControllerScenarioContext {
   readonly failed: (error: unknown) => void;
 }
 
-/**
- * Returns a description of the violation, or nothing if the invariant holds. `isSettled` is true when a step is over
- * and the cluster is quiet.
- */
-export type ClusterInvariant = (cluster: { objects: readonly ObservedObject[]; isSettled: boolean }) => unknown;
+export type ClusterInvariant = StoryInvariant<ObservedObject>;
 
 /** Returns the reason why a difference from the fault-free runs is ignored, or undefined if it indicates a bug. */
 export type DifferenceFilter = (difference: RunDifference, fault: PlannedControllerFault) => string | undefined;
@@ -43,6 +44,9 @@ export type DifferenceFilter = (difference: RunDifference, fault: PlannedControl
 export interface ControllerRunSetup extends ControllerRunWaitTimes {
   story: ControllerScenario;
   invariants: Readonly<Record<string, ClusterInvariant>>;
+  /** The count of each invariant, over all runs. */
+  checks: ReadonlyMap<string, CheckCount>;
+  accept: readonly string[];
   isDeterministic: boolean;
   /**
    * The fault and its context; absent in a fault-free run. `names` are the name patterns with which the fault was
@@ -67,6 +71,7 @@ export class ControllerRun {
   readonly #failure = Promise.withResolvers<never>();
   #differences: RunDifference[] = [];
   readonly #excused = new Map<string, ControllerRunTrace['excused'][number]>();
+  readonly #accepted = new Set<string>();
   #stepBeganMs = 0;
 
   constructor(stage: ControllerTestbed, setup: ControllerRunSetup) {
@@ -108,6 +113,7 @@ export class ControllerRun {
       longestPauseMs,
       differences: this.#differences,
       excused,
+      accepted: [...this.#accepted],
     };
   }
 
@@ -124,8 +130,12 @@ export class ControllerRun {
     cluster.beginCounting();
     if (Object.keys(invariants).length > 0)
       cluster.listeners.add(() => {
-        const violated = this.#violations({ isSettled: false });
-        if (violated.length > 0) this.#failure.reject(this.#differs(violated));
+        try {
+          const violated = this.#violations({ isQuiet: false });
+          if (violated.length > 0) throw this.#differs(violated);
+        } catch (error) {
+          this.#failure.reject(error);
+        }
       });
     this.#stepBeganMs = cluster.time.nowMs();
     await this.#injector.start();
@@ -162,7 +172,10 @@ export class ControllerRun {
       if (this.#isBehind() && time.nowMs() < endMs && (await this.#goesOnWithin(pauseMs))) continue;
       const differences = this.#judge();
       if (differences.length === 0) return;
-      if (time.nowMs() >= endMs || !(await this.#goesOnWithin(patienceMs))) throw this.#differs(differences);
+      if (time.nowMs() < endMs && (await this.#goesOnWithin(patienceMs))) continue;
+      const unknown = this.#unlessAccepted(differences);
+      if (unknown.length > 0) throw this.#differs(unknown);
+      return;
     }
   }
 
@@ -209,7 +222,7 @@ export class ControllerRun {
   }
 
   #judge(): RunDifference[] {
-    const violated = this.#violations({ isSettled: true });
+    const violated = this.#violations({ isQuiet: true });
     const { faulted } = this.#setup;
     // Differences that appear before the fault are not caused by it.
     if (faulted === undefined || this.#injector.reachedInStep === undefined) return violated;
@@ -227,16 +240,25 @@ export class ControllerRun {
     return [];
   }
 
-  #violations({ isSettled }: { isSettled: boolean }): RunDifference[] {
+  /** Faults: LAB_INVARIANT. */
+  #violations({ isQuiet }: { isQuiet: boolean }): RunDifference[] {
     const objects = [...this.#cluster.objects.values()];
     return Object.entries(this.#setup.invariants).flatMap(([name, invariant]) => {
-      try {
-        const said = invariant({ objects, isSettled });
-        if (typeof said === 'string' || said === false) return [abnormal('invariant', name, said || 'false')];
-        return [];
-      } catch (error) {
-        return [abnormal('invariant', name, `it threw: ${errorMessageOf(error)}`)];
-      }
+      const answer = askInvariant(name, invariant, { objects, isQuiet });
+      countAnswer(this.#setup.checks.get(name)!, answer);
+      return answer.is === 'broken' ? this.#unlessAccepted([abnormal('invariant', name, answer.why)]) : [];
+    });
+  }
+
+  /** The run goes on after an accepted difference, since a later step may show another. */
+  #unlessAccepted(differences: RunDifference[]): RunDifference[] {
+    const { accept, faulted } = this.#setup;
+    const fault = this.#injector.reachedInStep === undefined ? undefined : faulted?.fault;
+    return differences.filter((difference) => {
+      const cause = causeOfDifference(difference, fault);
+      if (!matchesAnyWildcard(accept, cause)) return true;
+      this.#accepted.add(cause);
+      return false;
     });
   }
 

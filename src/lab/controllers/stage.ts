@@ -10,6 +10,8 @@ import type { ControllerVariant } from './experiment.ts';
 export interface ControllerLabTarget {
   /** True if the same seed gives the same run. Otherwise a failure is reported only if a second run reproduces it. */
   readonly isDeterministic: boolean;
+  /** The parts of its clusters that are not the production code. */
+  readonly models?: readonly string[];
   /** The wait times used when the experiment sets no `quiet` or `patience`. */
   readonly defaults: { quietMs: number; patienceMs: number };
   /** The maximum number of concurrent runs; 1 by default. */

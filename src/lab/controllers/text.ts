@@ -1,12 +1,10 @@
 /** Formats the verdicts of controller experiments as text. */
 import { assertUnreachable } from '#src/base/fault.ts';
-import { CONTROLLER_FAULT_KINDS, type ControllerFaultKind, type ControllerVariant } from './experiment.ts';
 import type { PlannedControllerFault } from './faults.ts';
 import type { RunDifference } from './trace.ts';
 import {
   type ControllerFinding,
   type ControllerVerdict,
-  decideControllerOutcome,
   type InconclusiveReason,
   inconclusiveReasonsOf,
 } from './verdict.ts';
@@ -21,7 +19,7 @@ const placeText = ({ what, nth }: PlannedControllerFault): string => `'${what}'$
 export function describeControllerFault(fault: PlannedControllerFault): string {
   const place = placeText(fault);
   switch (fault.kind) {
-    case 'crash':
+    case 'kill':
       return `the controller is killed after the write ${place}`;
     case 'lost-answer':
       return `the write ${place} is applied, and its answer is lost`;
@@ -81,27 +79,9 @@ function repeatsCount(difference: RunDifference, all: readonly RunDifference[]):
   return all.some((one) => one.object === object && one.field === 'count' && excess(one) === sign * excess(difference));
 }
 
-/** Returns one table row for each kind of fault, summed over all seeds. */
-export function faultTableRows({ faults }: ControllerVariant, verdicts: readonly ControllerVerdict[]): string[][] {
-  const count = (
-    kind: ControllerFaultKind,
-    of: (verdict: ControllerVerdict) => (PlannedControllerFault | undefined)[],
-  ): string => String(verdicts.flatMap(of).filter((fault) => fault?.kind === kind).length);
-  return [
-    ['FAULT', 'RUNS', 'FINDINGS', 'UNCONFIRMED', 'NOT REACHED'],
-    ...CONTROLLER_FAULT_KINDS.filter((kind) => faults.includes(kind)).map((kind) => [
-      kind,
-      count(kind, ({ played, notReached }) => [...played, ...notReached]),
-      count(kind, ({ findings }) => findings.map(({ fault }) => fault)),
-      count(kind, ({ unconfirmed }) => unconfirmed.map(({ fault }) => fault)),
-      count(kind, ({ notReached }) => notReached),
-    ]),
-  ];
-}
-
 /** Formats the measured wait times, using the field names of an experiment's file. */
-export function formatMeasuredTiming([verdict]: readonly ControllerVerdict[]): string[] {
-  const { pauseMs, retryMs, quietMs = 0, patienceMs = 0 } = verdict?.timing ?? {};
+export function formatMeasuredTiming({ timing }: ControllerVerdict): string[] {
+  const { pauseMs, retryMs, quietMs, patienceMs } = timing;
   const measured = [
     ...(pauseMs === undefined ? [] : [`the longest pause is ${seconds(pauseMs)}`]),
     ...(retryMs === undefined ? [] : [`a retry came after ${seconds(retryMs)}`]),
@@ -113,13 +93,13 @@ export function formatMeasuredTiming([verdict]: readonly ControllerVerdict[]): s
 }
 
 const seconds = (ms: number): string => `${Math.round(ms / 100) / 10}s`;
-const places = ({ length }: readonly unknown[]): string => (length === 1 ? '1 place' : `${length} places`);
+export const countPlaces = ({ length }: readonly unknown[]): string => (length === 1 ? '1 place' : `${length} places`);
 
 /** For each reason that makes a verdict inconclusive: a short summary, then what was observed and what to change. */
 const DOUBTS: Record<InconclusiveReason, (verdict: ControllerVerdict) => { summary: string; lines: string[] }> = {
   interrupted: ({ played, notPlayed }) => ({
     summary: 'it was interrupted',
-    lines: [`${places(played)} played, ${notPlayed.length} left`],
+    lines: [`${countPlaces(played)} played, ${notPlayed.length} left`],
   }),
   'nothing-played': ({ writes }) => ({
     summary: 'no fault was played',
@@ -148,7 +128,7 @@ const DOUBTS: Record<InconclusiveReason, (verdict: ControllerVerdict) => { summa
     ],
   }),
   'not-reached': ({ notReached, unconfirmed }) => ({
-    summary: `${places(notReached)} not reached`,
+    summary: `${countPlaces(notReached)} not reached`,
     lines: [
       ...notReached
         .slice(0, DIFFERENCES_SHOWN)
@@ -157,45 +137,21 @@ const DOUBTS: Record<InconclusiveReason, (verdict: ControllerVerdict) => { summa
     ],
   }),
   unconfirmed: ({ unconfirmed, notReached, steps }) => ({
-    summary: `${places(unconfirmed)} with a difference in only one of three runs`,
+    summary: `${countPlaces(unconfirmed)} with a difference in only one of three runs`,
     lines: [
       ...formatControllerFinding(unconfirmed[0]!, steps),
       `look for a race in the controller, raise 'patience', or set 'unjudgedMax: ${notReached.length + unconfirmed.length}'`,
     ],
   }),
   'not-played': ({ notPlayed }) => ({
-    summary: `${places(notPlayed)} not played in time`,
+    summary: `${countPlaces(notPlayed)} not played in time`,
     lines: ["raise --minutes or --workers, or name fewer 'faults'"],
   }),
 };
 
-/** Formats each reason for an inconclusive result once, from the first verdict that has it. */
-export function formatInconclusiveReasons(verdicts: readonly ControllerVerdict[], unjudgedMax = 0): string[] {
-  const first = new Map<InconclusiveReason, ControllerVerdict>();
-  for (const verdict of verdicts)
-    for (const doubt of inconclusiveReasonsOf(verdict, unjudgedMax)) first.getOrInsert(doubt, verdict);
-  return [...first].flatMap(([doubt, verdict]) => {
-    const { summary, lines } = DOUBTS[doubt](verdict);
-    return [`${summary}:`, ...lines.map((line) => `  ${line}`)];
-  });
-}
-
-/** Summarizes a verdict's outcome in a few words. */
-export function summarizeControllerVerdict(
-  variant: ControllerVariant,
-  verdict: ControllerVerdict,
-  unjudgedMax: number,
-): string {
-  const outcome = decideControllerOutcome(variant, verdict, unjudgedMax);
-  if (outcome === 'failed') return describeUnexpectedVerdict(variant, verdict) ?? '';
-  if (outcome === 'not-judged')
-    return `not judged: ${inconclusiveReasonsOf(verdict, unjudgedMax)
-      .map((doubt) => DOUBTS[doubt](verdict).summary)
-      .join('; ')}`;
-  if (variant.expect.length > 0) return `findings as expected, with ${variant.expect.join(', ')}`;
-  const unjudged = [...verdict.notReached, ...verdict.unconfirmed];
-  return unjudged.length === 0 ? 'no finding' : `no finding; ${places(unjudged)} not judged, as 'unjudgedMax' allows`;
-}
+/** Returns each reason for an inconclusive result, with what was observed and what to change. */
+export const describeInconclusiveReasons = (verdict: ControllerVerdict, unjudgedMax: number) =>
+  inconclusiveReasonsOf(verdict, unjudgedMax).map((doubt) => DOUBTS[doubt](verdict));
 
 /** Lists the differences from the fault-free runs that the verdicts ignored. */
 export function formatIgnoredDifferences(verdicts: readonly ControllerVerdict[]): string[] {
@@ -217,18 +173,4 @@ export function formatIgnoredDifferences(verdicts: readonly ControllerVerdict[])
       ([reason, all]) => `excused, since ${reason}: ${listed(all.map(({ object, field }) => `${object} ${field}`))}`,
     ),
   ];
-}
-
-/** Describes how a verdict differs from what the variant expects; undefined if it matches. */
-export function describeUnexpectedVerdict(
-  { expect, faults }: ControllerVariant,
-  { findings, played }: ControllerVerdict,
-): string | undefined {
-  if (findings.some(({ fault }) => fault === undefined)) return 'it fails without any fault';
-  if (faults.length > 0 && played.length === 0)
-    return 'no fault was played: the controller wrote nothing in this story';
-  if (expect.length === 0)
-    return findings.length === 0 ? undefined : `${findings.length} of ${played.length} runs with a fault differ`;
-  const missing = expect.filter((kind) => !findings.some(({ fault }) => fault?.kind === kind));
-  return missing.length === 0 ? undefined : `expected a finding with ${missing.join(', ')}, and there is none`;
 }

@@ -16,6 +16,12 @@ export interface RunDifference {
   found: string;
 }
 
+/** A missing or extra object differs in several counts, which are one cause. */
+export function causeOfDifference({ object, field }: RunDifference, fault: { kind: string } | undefined): string {
+  const what = object === 'invariant' ? field : `${/^(created|deleted)$/.test(field) ? 'count' : field} of ${object}`;
+  return fault === undefined || object === 'invariant' ? what : `${what} after ${fault.kind}`;
+}
+
 export interface ControllerRunTrace {
   /** The completed steps. The first step is the start of the controller. */
   steps: { title: string; snapshot: ObservedClusterSnapshot; tookMs: number }[];
@@ -27,5 +33,7 @@ export interface ControllerRunTrace {
   reachedInStep: number | undefined;
   /** The differences that ended the run. They were found in the step after the last of `steps`. */
   differences: RunDifference[];
+  /** The causes of the differences that the file accepts. */
+  accepted: string[];
   excused: (RunDifference & { reason: string })[];
 }

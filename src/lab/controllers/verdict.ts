@@ -1,5 +1,5 @@
-/** The observations of a controller experiment, and the resulting verdict: passed, failed or inconclusive. */
-import type { ControllerVariant } from './experiment.ts';
+/** The observations of a controller experiment, and why they may be inconclusive. evidence.ts hands them in. */
+import type { CheckCount } from '#src/sim/check.ts';
 import type { PlannedControllerFault } from './faults.ts';
 import type { FaultFreeRunDisagreement } from './reference.ts';
 import type { ControllerTimingReport } from './timing.ts';
@@ -37,6 +37,11 @@ export interface ControllerVerdict {
   leftOut: string[];
   /** The differences among the fault-free runs, which could hide a bug. */
   disagreements: FaultFreeRunDisagreement[];
+  /** The causes that the file accepts, once for each run that has shown them. */
+  accepted: string[];
+  /** The counts of the user's invariants. */
+  checks: CheckCount[];
+  models: string[];
   excused: (ControllerRunTrace['excused'][number] & { fault: PlannedControllerFault })[];
 }
 
@@ -48,11 +53,6 @@ export type InconclusiveReason =
   | 'not-reached'
   | 'unconfirmed'
   | 'not-played';
-
-export type ControllerOutcome = 'passed' | 'failed' | 'not-judged';
-/** The exit code for each outcome. Code 2 is reserved for command-line errors. */
-export const OUTCOME_EXIT_CODES: Record<ControllerOutcome, number> = { passed: 0, failed: 1, 'not-judged': 3 };
-export const OUTCOME_MARKS: Record<ControllerOutcome, string> = { passed: '✔', failed: '✘', 'not-judged': '?' };
 
 /**
  * Lists the reasons why a verdict is inconclusive. Up to `unjudgedMax` injection points may be unreached or
@@ -72,23 +72,3 @@ export function inconclusiveReasonsOf(verdict: ControllerVerdict, unjudgedMax: n
   };
   return (Object.keys(holds) as InconclusiveReason[]).filter((doubt) => holds[doubt]);
 }
-
-/**
- * Decides whether a variant passed. A detected bug is always decisive, but a result without one passes only if the
- * verdict is conclusive.
- */
-export function decideControllerOutcome(
-  { expect }: Pick<ControllerVariant, 'expect'>,
-  verdict: ControllerVerdict,
-  unjudgedMax: number,
-): ControllerOutcome {
-  const kinds = verdict.findings.map(({ fault }) => fault?.kind);
-  if (kinds.includes(undefined) || (expect.length === 0 && kinds.length > 0)) return 'failed';
-  const hasExpected = expect.length > 0 && expect.every((kind) => kinds.includes(kind));
-  if (hasExpected && !verdict.isInterrupted) return 'passed';
-  if (inconclusiveReasonsOf(verdict, unjudgedMax).length > 0) return 'not-judged';
-  return expect.length === 0 ? 'passed' : 'failed';
-}
-
-export const worstControllerOutcome = (outcomes: readonly ControllerOutcome[]): ControllerOutcome =>
-  (['failed', 'not-judged'] as const).find((one) => outcomes.includes(one)) ?? 'passed';

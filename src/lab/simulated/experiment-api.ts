@@ -7,8 +7,14 @@ import { ExperimentLinks } from '#src/lab/links.ts';
 export interface ExperimentApi {
   nowMs(): number;
   wait(ms: number): Promise<void>;
-  /** Sends a request; the body of a PATCH is a merge patch. Status 0 means no response. Never rejects. */
-  call(turn: number, method: string, path: string, body?: unknown): Promise<{ status: number; body: unknown }>;
+  /** Sends a request; without `type`, a PATCH is a merge patch. Status 0 means no response. Never rejects. */
+  call(
+    turn: number,
+    method: string,
+    path: string,
+    body?: unknown,
+    type?: string,
+  ): Promise<{ status: number; body: unknown }>;
   /** Sends a GET whose response is a stream, as a watch is. Rejects if the member does not respond. */
   open(turn: number, path: string): Promise<HttpStreamingResponse>;
   /** Waits for as long as an answer of this member travels to the clients. Events of a stream still have to do that. */

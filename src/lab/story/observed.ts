@@ -39,7 +39,7 @@ export class ObservedCluster implements WatchedCluster<ObservedObject> {
   #created: ObservedObject[] = [];
   #deleted: ObservedObject[] = [];
 
-  constructor({ api, time }: ControllerTestbed) {
+  constructor({ api, time }: Pick<ControllerTestbed, 'api' | 'time'>) {
     this.time = time;
     this.send = (...request) => api.send(...request);
     this.changedAtMs = time.nowMs();

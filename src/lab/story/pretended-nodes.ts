@@ -53,6 +53,7 @@ export interface FakeNodeSpec {
 }
 
 export class FakeNodes<T extends ObservedObject = ObservedObject> {
+  static readonly models = ['kubelets', 'containers'];
   readonly behavior: FakeNodeBehavior<T> = { rule: () => undefined, holdsDeletions: false };
   /** State overrides for individual Pods, keyed by uid. */
   readonly states = new Map<string, string>();

@@ -8,13 +8,3 @@ export function readAcceptedCauses(field: YamlField): string[] {
     return pattern;
   });
 }
-
-export const matchesCause = (accept: readonly string[], cause: string): boolean =>
-  accept.some((pattern) => new RegExp(`^${wildcardSource(pattern)}$`).test(cause));
-
-/** Returns the source of a regular expression for a text in which `*` stands for any text. */
-export const wildcardSource = (text: string): string =>
-  text
-    .split('*')
-    .map((part) => RegExp.escape(part))
-    .join('.*');

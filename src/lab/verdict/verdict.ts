@@ -4,8 +4,8 @@
  * Read next: text.ts, junit.ts and html.ts (its forms); src/cli/lab/verdict-writer.ts (which writes them).
  */
 import { assert } from '#src/base/fault.ts';
+import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import { type CheckCount, sumCheckCounts } from '#src/sim/check.ts';
-import { matchesCause } from './accept.ts';
 
 /** The exit code of each outcome. Of several outcomes, the one that stands first here counts. */
 export const OUTCOME_EXIT_CODES = { mistake: 2, failed: 1, 'not-judged': 3, passed: 0 } as const;
@@ -73,7 +73,7 @@ export function decideVerdict(evidence: LabEvidence, accept: readonly string[] =
   const findings = [...Map.groupBy(evidence.findings ?? [], ({ cause }) => cause)].map(([cause, same]) => ({
     ...same[0]!,
     count: same.length,
-    isAccepted: matchesCause(accept, cause),
+    isAccepted: matchesAnyWildcard(accept, cause),
   }));
   for (const { name, finding } of cases)
     assert(
@@ -88,7 +88,7 @@ export function decideVerdict(evidence: LabEvidence, accept: readonly string[] =
   };
   const outcome = RANKED.find((one) => reasons[one].length > 0)!;
   const unused = accept
-    .filter((pattern) => outcome === 'passed' && !findings.some(({ cause }) => matchesCause([pattern], cause)))
+    .filter((pattern) => outcome === 'passed' && !findings.some(({ cause }) => matchesAnyWildcard([pattern], cause)))
     .map((pattern) => `! 'accept' has '${pattern}', and no finding here has that cause`);
   const models = [...new Set(evidence.models)];
   return {

@@ -1,13 +1,8 @@
 /** Draws the stories of the guided search, which are too large to visit every state of. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Prng } from '#src/sim/random.ts';
-import {
-  ACTOR_FAULT_NAMES,
-  ACTOR_STORY_DEFAULTS,
-  type ActorFaultCounts,
-  type ActorStory,
-  type UserStep,
-} from './story.ts';
+import type { StoryStep } from '#src/sim/story/steps.ts';
+import { ACTOR_FAULT_NAMES, ACTOR_STORY_DEFAULTS, type ActorFaultCounts, type ActorStory } from './story.ts';
 
 const NEVER_READY = 'app:broken';
 const labels = { app: 'web' };
@@ -29,7 +24,7 @@ export function drawActorStory(prng: Prng): ActorStory {
   const kind = pick(['Deployment', 'Deployment', 'StatefulSet', 'Job'] as const);
   const { object, edits } = kind === 'Job' ? drawJob(prng, pick) : drawReplicated(kind, prng, pick);
   const isCreated = kind === 'Job' || prng.chance(0.2);
-  const steps: UserStep[] = [
+  const steps: StoryStep[] = [
     ...(isCreated ? [{ do: 'apply' as const, objects: [object] }] : []),
     ...edits,
     ...(prng.chance(0.15) ? [{ do: 'delete' as const, target: `${kind}/web` }] : []),
@@ -53,7 +48,7 @@ function drawReplicated(
   kind: 'Deployment' | 'StatefulSet',
   prng: Prng,
   pick: Choose,
-): { object: KubeObject; edits: UserStep[] } {
+): { object: KubeObject; edits: StoryStep[] } {
   const target = `${kind}/web`;
   const rolling = pick([
     {},
@@ -72,7 +67,7 @@ function drawReplicated(
     template: templateOf('Always'),
     ...own,
   };
-  const edits: UserStep[] = [];
+  const edits: StoryStep[] = [];
   for (let left = 1 + prng.below(3); left > 0; left -= 1) {
     const canUndo = edits.some((edit) => edit.do === 'image');
     if (prng.chance(0.3)) edits.push({ do: 'scale', target, replicas: prng.below(6) });
@@ -82,7 +77,7 @@ function drawReplicated(
   return { object: { apiVersion: 'apps/v1', kind, metadata: { name: 'web' }, spec } as KubeObject, edits };
 }
 
-function drawJob(prng: Prng, pick: Choose): { object: KubeObject; edits: UserStep[] } {
+function drawJob(prng: Prng, pick: Choose): { object: KubeObject; edits: StoryStep[] } {
   const spec = {
     parallelism: 1 + prng.below(3),
     completions: 1 + prng.below(4),
@@ -92,7 +87,7 @@ function drawJob(prng: Prng, pick: Choose): { object: KubeObject; edits: UserSte
     template: templateOf(pick(['Never', 'OnFailure'])),
   };
   const patches = pick([[], [], [{ parallelism: 1 + prng.below(3) }], [{ suspend: true }, { suspend: false }]]);
-  const edits = patches.map((one): UserStep => ({
+  const edits = patches.map((one): StoryStep => ({
     do: 'patch',
     target: 'Job/web',
     patch: JSON.stringify({ spec: one }),

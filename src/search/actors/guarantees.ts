@@ -1,5 +1,5 @@
 /**
- * The guarantees of the world `actors`, written from Kubernetes' documentation of each kind. They read the store, never a
+ * The guarantees that every story is judged by, written from Kubernetes' documentation of each kind. They read the store, never a
  * cache, and share no code with the controllers.
  *
  * A controller cannot know of an edit that its cache has not seen. So after several edits, a limit is the most generous
@@ -12,6 +12,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoints, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import type { Deployment, ReplicaSet, StatefulSet } from '#src/api/objects/workloads.ts';
 import { OUT_OF_SERVICE_TAINT, SERVICE_NAME_LABEL, UNREACHABLE_TAINT } from '#src/api/well-known.ts';
+import { broken, type CheckAnswer, HOLDS, notApplicable } from '#src/sim/check.ts';
 import type { StoryFacts } from './history.ts';
 import type { LaneKind } from './objects.ts';
 import { type ActorStory, neverBecomesReady } from './story.ts';
@@ -32,23 +33,28 @@ export interface StoryView {
 interface Guarantee {
   readonly name: string;
   readonly kind: LaneKind;
-  /** Returns what is wrong with one object of the kind, if anything. */
-  check(object: KubeObject, view: StoryView): string | undefined;
+  check(object: KubeObject, view: StoryView): CheckAnswer;
 }
 
 const guarantee = <T extends KubeObject>(
   name: string,
   kind: LaneKind,
-  check: (object: T, view: StoryView) => string | undefined,
+  check: (object: T, view: StoryView) => CheckAnswer,
 ): Guarantee => ({ name, kind, check: (object, view) => check(object as T, view) });
 
 /** Wraps a check of what the user has asked for, which must hold once all is quiet. */
 const whenQuiet =
-  <T extends KubeObject>(check: (object: T, view: StoryView) => string | undefined) =>
-  (object: T, view: StoryView): string | undefined => {
-    const wrong = view.isQuiet && object.metadata?.deletionTimestamp === undefined ? check(object, view) : undefined;
-    return wrong && `${wrong}, and nothing more happens`;
+  <T extends KubeObject>(check: (object: T, view: StoryView) => CheckAnswer) =>
+  (object: T, view: StoryView): CheckAnswer => {
+    if (!view.isQuiet || object.metadata?.deletionTimestamp !== undefined) return NOT_AT_REST;
+    const answer = check(object, view);
+    return answer.is === 'broken' ? broken(`${answer.why}, and nothing more happens`) : answer;
   };
+
+export const NOT_AT_REST = notApplicable('it never came to rest');
+const DISTURBED = notApplicable('a Pod was lost');
+const NOT_DONE = notApplicable('it never said that it was done');
+const WAITS_FOR_POD = notApplicable('it waits for a Pod that is lost or never ready');
 
 export const STORY_GUARANTEES: readonly Guarantee[] = [
   guarantee('maxSurge', 'Deployment', unlessBlind(checkSurge)),
@@ -76,7 +82,7 @@ const NODE_GRACE_SECONDS = 40;
 
 const hasEnded = ({ status }: Pod): boolean => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 const isLive = (pod: Pod): boolean => !hasEnded(pod) && pod.metadata.deletionTimestamp === undefined;
-const isServing = (pod: Pod): boolean => isLive(pod) && isConditionTrue(pod.status?.conditions, 'Ready');
+export const isServingPod = (pod: Pod): boolean => isLive(pod) && isConditionTrue(pod.status?.conditions, 'Ready');
 const isOnLostNode = (pod: Pod, { facts }: StoryView): boolean => (pod.spec?.nodeName ?? '') in facts.lostNodes;
 const replicasOf = (object: Deployment | ReplicaSet | StatefulSet | undefined): number =>
   object === undefined ? 0 : (object.spec?.replicas ?? 1);
@@ -124,56 +130,63 @@ function mayActBlindly(owner: KubeObject, view: StoryView): boolean {
 }
 
 /** Wraps a check that does not apply if the controller may act blindly. */
-function unlessBlind<T extends KubeObject>(check: (object: T, view: StoryView) => string | undefined): typeof check {
-  return (object, view) => (mayActBlindly(object, view) ? undefined : check(object, view));
+function unlessBlind<T extends KubeObject>(check: (object: T, view: StoryView) => CheckAnswer): typeof check {
+  return (object, view) =>
+    mayActBlindly(object, view) ? notApplicable('an answer was lost between two edits') : check(object, view);
 }
 
-function checkSurge(deployment: Deployment, view: StoryView): string | undefined {
+function checkSurge(deployment: Deployment, view: StoryView): CheckAnswer {
   const most = Math.max(...view.asked(deployment).map((one) => limitsOf(one).most));
   // A rollout does not wait for a ReplicaSet that fails to delete its Pods, so those are not counted from then on.
   const countOf = (set: ReplicaSet): number =>
     Math.min(podsOf(set, view).filter(isLive).length, view.facts.hasStuckSurplus ? replicasOf(set) : Infinity);
   const length = ownedBy(deployment, view.all<ReplicaSet>('ReplicaSet')).reduce((sum, set) => sum + countOf(set), 0);
-  return length > most ? `has ${countPods(length)}, and replicas and maxSurge allow ${most}` : undefined;
+  return length > most ? broken(`has ${countPods(length)}, and replicas and maxSurge allow ${most}`) : HOLDS;
 }
 
-function checkAvailability(owner: KubeObject, view: StoryView, fewest: number): string | undefined {
+function checkAvailability(owner: KubeObject, view: StoryView, fewest: number): CheckAnswer {
   const { disturbed } = view.facts;
-  const { length } = podsOf(owner, view).filter(isServing);
-  if (!view.isEstablished(owner) || length + disturbed >= fewest) return undefined;
+  const { length } = podsOf(owner, view).filter(isServingPod);
+  if (!view.isEstablished(owner) && !view.facts.rolledOut.includes(owner.metadata?.uid ?? ''))
+    return notApplicable('it was not rolled out before any step');
+  if (fewest <= disturbed) return notApplicable('all its Pods may be missing');
+  if (length + disturbed >= fewest) return HOLDS;
   const excused = disturbed === 0 ? '' : `, of which faults have taken at most ${disturbed}`;
-  return `has ${countPods(length, 'ready ')}, and a rollout must leave ${fewest}${excused}`;
+  return broken(`has ${countPods(length, 'ready ')}, and a rollout must leave ${fewest}${excused}`);
 }
 
-function checkDeploymentAvailability(deployment: Deployment, view: StoryView): string | undefined {
+function checkDeploymentAvailability(deployment: Deployment, view: StoryView): CheckAnswer {
   return checkAvailability(deployment, view, Math.min(...view.asked(deployment).map((one) => limitsOf(one).fewest)));
 }
 
-function checkStatefulSetAvailability(set: StatefulSet, view: StoryView): string | undefined {
+function checkStatefulSetAvailability(set: StatefulSet, view: StoryView): CheckAnswer {
   const fewestOf = (one: StatefulSet | undefined): number =>
     replicasOf(one) -
     resolve(one?.spec?.updateStrategy?.rollingUpdate?.maxUnavailable ?? 1, replicasOf(one), Math.ceil);
   return checkAvailability(set, view, Math.min(...view.asked(set).map(fewestOf)));
 }
 
-function checkRecreate(deployment: Deployment, view: StoryView): string | undefined {
-  if (view.asked(deployment).some((one) => one?.spec?.strategy?.type !== 'Recreate')) return undefined;
+function checkRecreate(deployment: Deployment, view: StoryView): CheckAnswer {
+  if (view.asked(deployment).some((one) => one?.spec?.strategy?.type !== 'Recreate'))
+    return notApplicable('another strategy');
   const running = podsOf(deployment, view).filter((pod) => !hasEnded(pod));
   const { size } = new Set(running.map((pod) => controllerOf(pod)?.uid));
-  return size > 1 ? `has Pods of ${size} templates at once, although its strategy is Recreate` : undefined;
+  return size > 1 ? broken(`has Pods of ${size} templates at once, although its strategy is Recreate`) : HOLDS;
 }
 
-function checkOrdinals(set: StatefulSet, view: StoryView): string | undefined {
+function checkOrdinals(set: StatefulSet, view: StoryView): CheckAnswer {
   const twice = podsOf(set, view).find(({ metadata }) =>
     view.facts.abandoned.includes(`${metadata.namespace}/${metadata.name}`),
   );
-  return twice && `has a new Pod ${twice.metadata.name} while the containers of the old one may still run`;
+  return twice === undefined
+    ? HOLDS
+    : broken(`has a new Pod ${twice.metadata.name} while the containers of the old one may still run`);
 }
 
-function checkParallelism(job: Job, view: StoryView): string | undefined {
+function checkParallelism(job: Job, view: StoryView): CheckAnswer {
   const most = Math.max(...view.asked(job).map((one) => one?.spec?.parallelism ?? 0));
   const { length } = podsOf(job, view).filter(isLive);
-  return length > most ? `has ${countPods(length)}, and parallelism allows ${most}` : undefined;
+  return length > most ? broken(`has ${countPods(length)}, and parallelism allows ${most}`) : HOLDS;
 }
 
 function completionsOf(job: Job, { facts }: StoryView): number {
@@ -181,7 +194,7 @@ function completionsOf(job: Job, { facts }: StoryView): number {
   return job.spec?.completionMode === 'Indexed' ? new Set(indexes).size : indexes.length;
 }
 
-function checkCompletions(job: Job, view: StoryView): string | undefined {
+function checkCompletions(job: Job, view: StoryView): CheckAnswer {
   const { succeeded = 0, uncountedTerminatedPods, conditions } = job.status ?? {};
   const counted = succeeded + (uncountedTerminatedPods?.succeeded?.length ?? 0);
   const real = completionsOf(job, view);
@@ -189,9 +202,9 @@ function checkCompletions(job: Job, view: StoryView): string | undefined {
   const deletesPods =
     view.asked(job).length > 1 || job.spec?.successPolicy !== undefined || isConditionTrue(conditions, 'FailureTarget');
   if (counted > real || (view.isQuiet && !deletesPods && succeeded < real))
-    return `counts ${counted} as succeeded, and ${countPods(real)} did succeed`;
+    return broken(`counts ${counted} as succeeded, and ${countPods(real)} did succeed`);
   const wanted = job.spec?.completions ?? Infinity;
-  return real > wanted && !deletesPods ? `has run ${countPods(real)} to success, and needs ${wanted}` : undefined;
+  return real > wanted && !deletesPods ? broken(`has run ${countPods(real)} to success, and needs ${wanted}`) : HOLDS;
 }
 
 /** The condition on which `kubectl rollout status` returns. */
@@ -204,41 +217,45 @@ function saysRolledOut({ metadata, spec, status = {} }: Deployment): boolean {
 /** Says how the Pods differ from a finished rollout. `isUpdated` tells whether a Pod has the template that it should. */
 function differenceOf(pods: readonly Pod[], replicas: number, isUpdated: (pod: Pod) => boolean): string | undefined {
   const live = pods.filter(isLive);
-  const good = live.filter((pod) => isServing(pod) && isUpdated(pod)).length;
+  const good = live.filter((pod) => isServingPod(pod) && isUpdated(pod)).length;
   if (good >= replicas && live.every(isUpdated)) return undefined;
   return `it has ${countPods(live.length)}, ${good} ready and up to date, where it wants ${replicas}`;
 }
 
-function checkDeploymentStatus(deployment: Deployment, view: StoryView): string | undefined {
-  if (view.facts.disturbed > 0 || !saysRolledOut(deployment)) return undefined;
+function checkDeploymentStatus(deployment: Deployment, view: StoryView): CheckAnswer {
+  if (view.facts.disturbed > 0) return DISTURBED;
+  if (!saysRolledOut(deployment)) return NOT_DONE;
   const wrong = differenceOf(podsOf(deployment, view), replicasOf(deployment), (pod) => isCurrent(pod, deployment));
-  return wrong && `says that it is rolled out, but ${wrong}`;
+  return wrong === undefined ? HOLDS : broken(`says that it is rolled out, but ${wrong}`);
 }
 
-function checkDeploymentAtRest(deployment: Deployment, view: StoryView): string | undefined {
+function checkDeploymentAtRest(deployment: Deployment, view: StoryView): CheckAnswer {
   const { spec, status } = deployment;
   const pods = podsOf(deployment, view);
   // Recreate waits for the end of every old Pod, which a lost node never reports.
   const waitsForNode = spec?.strategy?.type === 'Recreate' && pods.some((pod) => isOnLostNode(pod, view));
-  if (spec?.paused === true || waitsForNode) return undefined;
+  if (spec?.paused === true) return notApplicable('it is paused');
+  if (waitsForNode) return WAITS_FOR_POD;
   if (neverBecomesReady(view.story, spec?.template.spec) && replicasOf(deployment) > 0) {
     const { reason } = findCondition(status?.conditions, 'Progressing') ?? {};
-    return saysRolledOut(deployment) || reason === 'ReplicaSetUpdated' ? 'does not report that it is stuck' : undefined;
+    return saysRolledOut(deployment) || reason === 'ReplicaSetUpdated'
+      ? broken('does not report that it is stuck')
+      : WAITS_FOR_POD;
   }
   const wrong = differenceOf(pods, replicasOf(deployment), (pod) => isCurrent(pod, deployment));
-  if (wrong !== undefined) return `is not rolled out: ${wrong}`;
+  if (wrong !== undefined) return broken(`is not rolled out: ${wrong}`);
   const { length } = pods.filter(isLive);
-  if (length > replicasOf(deployment)) return `has ${countPods(length)}, and wants ${replicasOf(deployment)}`;
-  return saysRolledOut(deployment) ? undefined : 'has all its Pods, but its status does not say so';
+  if (length > replicasOf(deployment)) return broken(`has ${countPods(length)}, and wants ${replicasOf(deployment)}`);
+  return saysRolledOut(deployment) ? HOLDS : broken('has all its Pods, but its status does not say so');
 }
 
-function checkReplicaSetAtRest(set: ReplicaSet, view: StoryView): string | undefined {
+function checkReplicaSetAtRest(set: ReplicaSet, view: StoryView): CheckAnswer {
   const live = podsOf(set, view).filter(isLive);
   const { replicas = 0, readyReplicas = 0 } = set.status ?? {};
-  if (live.length !== replicasOf(set)) return `has ${countPods(live.length)}, and wants ${replicasOf(set)}`;
-  const ready = live.filter(isServing).length;
-  if (replicas === live.length && readyReplicas === ready) return undefined;
-  return `reports ${readyReplicas} of ${replicas} ready, and has ${ready} of ${live.length}`;
+  if (live.length !== replicasOf(set)) return broken(`has ${countPods(live.length)}, and wants ${replicasOf(set)}`);
+  const ready = live.filter(isServingPod).length;
+  if (replicas === live.length && readyReplicas === ready) return HOLDS;
+  return broken(`reports ${readyReplicas} of ${replicas} ready, and has ${ready} of ${live.length}`);
 }
 
 function statefulSetDifferenceOf(set: StatefulSet, view: StoryView): string | undefined {
@@ -249,49 +266,66 @@ function statefulSetDifferenceOf(set: StatefulSet, view: StoryView): string | un
   return differenceOf(podsOf(set, view), replicasOf(set), (pod) => staysOld(pod) || isCurrent(pod, set));
 }
 
-function checkStatefulSetStatus(set: StatefulSet, view: StoryView): string | undefined {
+function checkStatefulSetStatus(set: StatefulSet, view: StoryView): CheckAnswer {
   const { observedGeneration = 0, readyReplicas = 0, updatedReplicas = 0, replicas = 0 } = set.status ?? {};
   const { currentRevision, updateRevision } = set.status ?? {};
   const saysDone =
     observedGeneration >= (set.metadata.generation ?? 0) &&
     currentRevision === updateRevision &&
     [replicas, readyReplicas, updatedReplicas].every((count) => count === replicasOf(set));
-  const wrong = saysDone && view.facts.disturbed === 0 ? statefulSetDifferenceOf(set, view) : undefined;
-  return wrong && `says that it is rolled out, but ${wrong}`;
+  if (view.facts.disturbed > 0) return DISTURBED;
+  if (!saysDone) return NOT_DONE;
+  const wrong = statefulSetDifferenceOf(set, view);
+  return wrong === undefined ? HOLDS : broken(`says that it is rolled out, but ${wrong}`);
 }
 
-function checkStatefulSetAtRest(set: StatefulSet, view: StoryView): string | undefined {
+function checkStatefulSetAtRest(set: StatefulSet, view: StoryView): CheckAnswer {
   const pods = podsOf(set, view);
   // Kubernetes documents both waits: for a Pod on a lost node, and for one that never becomes ready ("forced rollback").
-  if (pods.some((pod) => isOnLostNode(pod, view) || neverBecomesReady(view.story, pod.spec))) return undefined;
+  if (pods.some((pod) => isOnLostNode(pod, view) || neverBecomesReady(view.story, pod.spec))) return WAITS_FOR_POD;
   const wrong = statefulSetDifferenceOf(set, view);
-  if (wrong !== undefined) return `is not rolled out: ${wrong}`;
-  if (pods.length > replicasOf(set)) return `has ${countPods(pods.length)}, and wants ${replicasOf(set)}`;
+  if (wrong !== undefined) return broken(`is not rolled out: ${wrong}`);
+  if (pods.length > replicasOf(set)) return broken(`has ${countPods(pods.length)}, and wants ${replicasOf(set)}`);
   return (set.status?.readyReplicas ?? 0) === pods.length
-    ? undefined
-    : 'has all its Pods, but its status does not say so';
+    ? HOLDS
+    : broken('has all its Pods, but its status does not say so');
 }
 
-function checkJobStatus(job: Job, view: StoryView): string | undefined {
-  if (!isConditionTrue(job.status?.conditions, 'Complete')) return undefined;
+/** Returns the uids of the workloads that are rolled out now, and whose availability is not judged yet. */
+export function listNewlyRolledOut(view: StoryView): string[] {
+  const calm = { ...view, facts: { ...view.facts, disturbed: 0 } };
+  return [
+    ...view.all<Deployment>('Deployment').filter((one) => checkDeploymentStatus(one, calm) === HOLDS),
+    ...view.all<StatefulSet>('StatefulSet').filter((one) => checkStatefulSetStatus(one, calm) === HOLDS),
+  ]
+    .filter((one) => !view.isEstablished(one))
+    .map(({ metadata }) => metadata.uid ?? '')
+    .filter((uid) => !view.facts.rolledOut.includes(uid));
+}
+
+function checkJobStatus(job: Job, view: StoryView): CheckAnswer {
+  if (!isConditionTrue(job.status?.conditions, 'Complete')) return NOT_DONE;
   const running = podsOf(job, view).filter((pod) => !hasEnded(pod)).length;
   const wanted = job.spec?.successPolicy === undefined ? (job.spec?.completions ?? 1) : 1;
   const real = completionsOf(job, view);
-  if (real >= wanted && running === 0) return undefined;
-  return `says that it is complete, with ${real} of ${wanted} completions and ${countPods(running, 'running ')}`;
+  if (real >= wanted && running === 0) return HOLDS;
+  return broken(
+    `says that it is complete, with ${real} of ${wanted} completions and ${countPods(running, 'running ')}`,
+  );
 }
 
-function checkJobAtRest(job: Job, view: StoryView): string | undefined {
+function checkJobAtRest(job: Job, view: StoryView): CheckAnswer {
   const { spec, status } = job;
   const pods = podsOf(job, view);
-  if (pods.some((pod) => isOnLostNode(pod, view) && !hasEnded(pod))) return undefined;
+  if (pods.some((pod) => isOnLostNode(pod, view) && !hasEnded(pod))) return WAITS_FOR_POD;
   const { length } = pods.filter(isLive);
   if (spec?.suspend === true || spec?.parallelism === 0)
-    return length > 0 ? `still has ${countPods(length)}` : undefined;
-  if (neverBecomesReady(view.story, spec?.template.spec)) return undefined;
-  if (!['Complete', 'Failed'].some((type) => isConditionTrue(status?.conditions, type))) return 'has not finished';
+    return length > 0 ? broken(`still has ${countPods(length)}`) : HOLDS;
+  if (neverBecomesReady(view.story, spec?.template.spec)) return WAITS_FOR_POD;
+  if (!['Complete', 'Failed'].some((type) => isConditionTrue(status?.conditions, type)))
+    return broken('has not finished');
   const held = pods.find(({ metadata }) => (metadata.finalizers ?? []).length > 0);
-  return held && `has finished, but keeps its finalizer on ${held.metadata.name}`;
+  return held === undefined ? HOLDS : broken(`has finished, but keeps its finalizer on ${held.metadata.name}`);
 }
 
 const podsOn = (node: Node, view: StoryView): Pod[] =>
@@ -302,41 +336,46 @@ function unreachableSecondsOf({ spec }: Pod): number {
   return toleration === undefined ? 0 : Number(toleration.tolerationSeconds ?? Infinity);
 }
 
-function checkEvictions(node: Node, view: StoryView): string | undefined {
+function checkEvictions(node: Node, view: StoryView): CheckAnswer {
   const lostMs = view.facts.lostNodes[node.metadata.name ?? ''] ?? Infinity;
-  const isTaintedByUser = view.asked(node).length > 1;
+  if (view.asked(node).length > 1) return notApplicable('the user has changed the node');
   const early = podsOn(node, view).find((pod) => {
     const { reason, lastTransitionTime } = findCondition(pod.status?.conditions, 'DisruptionTarget') ?? {};
     const allowedMs = lostMs + 1000 * (NODE_GRACE_SECONDS + unreachableSecondsOf(pod));
     return reason === 'DeletionByTaintManager' && Date.parse(lastTransitionTime ?? '') < allowedMs;
   });
-  return early && !isTaintedByUser ? `loses ${early.metadata.name} before its toleration has run out` : undefined;
+  if (early !== undefined) return broken(`loses ${early.metadata.name} before its toleration has run out`);
+  return podsOn(node, view).some((pod) => isOnLostNode(pod, view)) ? HOLDS : notApplicable('no Pod was on a lost node');
 }
 
-function checkNodeAtRest(node: Node, view: StoryView): string | undefined {
+function checkNodeAtRest(node: Node, view: StoryView): CheckAnswer {
+  if (!((node.metadata.name ?? '') in view.facts.lostNodes)) return notApplicable('no node was lost');
   const isOff = node.spec?.taints?.some(({ key }) => key === OUT_OF_SERVICE_TAINT) === true;
   const isLeft = (pod: Pod): boolean =>
-    isServing(pod) || (isLive(pod) ? unreachableSecondsOf(pod) < Infinity : isOff && !hasEnded(pod));
+    isServingPod(pod) || (isLive(pod) ? unreachableSecondsOf(pod) < Infinity : isOff && !hasEnded(pod));
   const left = podsOn(node, view).find((pod) => isOnLostNode(pod, view) && isLeft(pod));
-  return left && `is lost, but keeps ${left.metadata.name}`;
+  return left === undefined ? HOLDS : broken(`is lost, but keeps ${left.metadata.name}`);
 }
 
-function checkRestartPolicy(pod: Pod, view: StoryView): string | undefined {
+const NO_CRASH = notApplicable('no container crashed');
+
+function checkRestartPolicy(pod: Pod, view: StoryView): CheckAnswer {
   const { metadata, spec, status } = pod;
   const policy = spec?.restartPolicy;
   if (policy === 'Never' && (status?.containerStatuses?.[0]?.restartCount ?? 0) > 0)
-    return 'was restarted, which its policy forbids';
-  if (metadata.deletionTimestamp !== undefined || isOnLostNode(pod, view)) return undefined;
+    return broken('was restarted, which its policy forbids');
+  if (metadata.deletionTimestamp !== undefined || isOnLostNode(pod, view)) return NO_CRASH;
   const mustRestart = policy === 'Always' ? hasEnded(pod) : policy === 'OnFailure' && status?.phase === 'Failed';
-  return mustRestart ? `has ended, although its restartPolicy is ${policy}` : undefined;
+  if (mustRestart) return broken(`has ended, although its restartPolicy is ${policy}`);
+  return view.facts.faults.crashes > 0 ? HOLDS : NO_CRASH;
 }
 
-function checkEndpoints({ metadata, spec }: Service, view: StoryView): string | undefined {
+function checkEndpoints({ metadata, spec }: Service, view: StoryView): CheckAnswer {
   const selector = Object.entries(spec?.selector ?? {});
-  if (selector.length === 0 || spec?.type === 'ExternalName') return undefined;
+  if (selector.length === 0 || spec?.type === 'ExternalName') return notApplicable('it has no selector');
   const isHere = (object: KubeObject): boolean => object.metadata?.namespace === metadata.namespace;
   const isListed = (pod: Pod): boolean =>
-    spec?.publishNotReadyAddresses === true ? pod.status?.podIP !== undefined && !hasEnded(pod) : isServing(pod);
+    spec?.publishNotReadyAddresses === true ? pod.status?.podIP !== undefined && !hasEnded(pod) : isServingPod(pod);
   const pods = view
     .all<Pod>('Pod')
     .filter(
@@ -356,5 +395,6 @@ function checkEndpoints({ metadata, spec }: Service, view: StoryView): string | 
   };
   const wanted = pods.map((pod) => `${pod.metadata.name} at ${pod.status?.podIP}`).sort();
   const wrong = Object.entries(listed).find(([, names]) => !deepEqual(names.sort(), wanted));
-  return wrong && `has [${wrong[1].join(', ')}] in its ${wrong[0]}, where the ready Pods are [${wanted.join(', ')}]`;
+  if (wrong === undefined) return pods.length > 0 ? HOLDS : notApplicable('it selects no ready Pod');
+  return broken(`has [${wrong[1].join(', ')}] in its ${wrong[0]}, where the ready Pods are [${wanted.join(', ')}]`);
 }

@@ -20,11 +20,27 @@ export interface StoryFacts {
   readonly completions: Readonly<Record<string, readonly string[]>>;
   /** The keys of the Pods that were removed from the store while their containers may still run. */
   readonly abandoned: readonly string[];
+  /** The uids of the workloads outside `setup` that were rolled out when the user took a step. */
+  readonly rolledOut: readonly string[];
   /** True once a ReplicaSet has reported a failure while it had more Pods than it should. */
   readonly hasStuckSurplus: boolean;
   /** The number of names and uids given out, in a search without reductions; otherwise 0. */
   readonly named: number;
 }
+
+export const FIRST_STORY_FACTS: StoryFacts = {
+  told: 0,
+  faults: NO_ACTOR_FAULTS,
+  nowMs: STORY_EPOCH_MS,
+  lostNodes: {},
+  electedMs: 0,
+  disturbed: 0,
+  completions: {},
+  abandoned: [],
+  rolledOut: [],
+  hasStuckSurplus: false,
+  named: 0,
+};
 
 export class StoryHistory {
   readonly id: number;
@@ -34,15 +50,7 @@ export class StoryHistory {
   readonly #next = new Map<string, StoryHistory>();
 
   static first(): StoryHistory {
-    const facts = { told: 0, faults: NO_ACTOR_FAULTS, nowMs: STORY_EPOCH_MS, lostNodes: {}, electedMs: 0 };
-    return new StoryHistory(new Map(), {
-      ...facts,
-      disturbed: 0,
-      completions: {},
-      abandoned: [],
-      hasStuckSurplus: false,
-      named: 0,
-    });
+    return new StoryHistory(new Map(), FIRST_STORY_FACTS);
   }
 
   private constructor(pool: Map<string, StoryHistory>, facts: StoryFacts) {

@@ -51,6 +51,7 @@ const UNANSWERED = new Fault('REPLICA_OUTCOME_UNKNOWN', 'the write timed out; it
 type Mishap = number | 'answer' | 'request';
 
 export class StoryLeader {
+  readonly models = ['caches', "the actors' host with its queue and writer"];
   /** The decisions of each lane's controller. */
   readonly decisions: readonly (KindDecisions | undefined)[];
   readonly #setup: LeaderSetup;

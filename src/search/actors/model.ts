@@ -22,9 +22,10 @@ import type {
 } from '#src/search/world.ts';
 import { whenLearned } from './answers.ts';
 import { ChartCoverage } from './charts.ts';
+import { CONVERGES, StoryChecks } from './checks.ts';
 import { StoryControllers } from './controllers.ts';
 import { StoryHistory } from './history.ts';
-import { CONVERGES, StoryJudge, WAKE_UPS } from './judge.ts';
+import { StoryJudge } from './judge.ts';
 import { KUBELET_MACHINES } from './kubelet.ts';
 import { StoryLeader } from './leader.ts';
 import { LANE_KINDS, type LaneKind, ObjectPool, POD_LANE } from './objects.ts';
@@ -32,9 +33,10 @@ import type { PlantedActorBug } from './planted-bugs.ts';
 import { type ActorsState, keyOfActorsState, StateDraft, type StepEvent } from './state.ts';
 import type { ActorStep, PossibleStep } from './steps.ts';
 import { StoryStore } from './store.ts';
-import { type ActorStory, describeUserStep } from './story.ts';
+import { type ActorStory, describeUserStep, storyFault } from './story.ts';
 import { StorySurroundings } from './surroundings.ts';
-import { controlledKindsOf, storyFault, StoryUser } from './user.ts';
+import { type StateJudgement, StoryTally } from './tally.ts';
+import { controlledKindsOf, StoryUser } from './user.ts';
 
 export interface StoryModelOptions {
   /** Resolves when every promise that can settle has settled. */
@@ -42,6 +44,8 @@ export interface StoryModelOptions {
   /** Returns the default export of a module that the story names. */
   readonly loadModule?: (path: string) => Promise<unknown>;
   readonly bug?: PlantedActorBug | undefined;
+  /** Where the visited states are counted, if several models of one story count together. */
+  readonly tally?: StoryTally;
   readonly mark?: (name: string) => void;
   /**
    * For the test of the reductions. If false, names and resourceVersions never return, a reconcile that does nothing is
@@ -55,17 +59,18 @@ const HEALING_STEPS_MAX = 3000;
 
 export const NEVER_HEALS: GuaranteeViolation = {
   rule: CONVERGES,
+  cause: 'endless work',
   message: `the controllers are still at work after ${HEALING_STEPS_MAX} steps without a fault`,
 };
 export const FAIR_CYCLE: GuaranteeViolation = {
   rule: CONVERGES,
+  cause: 'endless work',
   message: 'the last steps can repeat forever, although everything that can happen does happen',
 };
 
 /** What is possible in a state, and what is wrong with it. */
-export interface StateSurvey {
+export interface StateSurvey extends StateJudgement {
   readonly steps: readonly PossibleStep[];
-  readonly violations: readonly GuaranteeViolation[];
 }
 
 export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
@@ -73,6 +78,8 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
   first: ActorsState;
   known: SimGraphFinding<ActorStep> | undefined;
   mark: (name: string) => void;
+  readonly guarantees: readonly string[];
+  readonly tally: StoryTally;
   readonly keyOf = keyOfActorsState;
   readonly #kinds: ReadonlySet<LaneKind>;
   readonly #leader: StoryLeader;
@@ -84,7 +91,16 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     container: new ChartCoverage(buildLifecycle(containerMachine)),
   };
 
-  /** Faults: SIM_STORY, LAB_LIFECYCLE and those of `loadModule`, for a story that cannot be played. */
+  readonly #userStep: PossibleStep = {
+    step: { do: 'user' },
+    process: undefined,
+    take: (to) => {
+      this.#judge.noteRollouts(to);
+      this.#user.takeStep(to);
+    },
+  };
+
+  /** Faults: SIM_STORY, LAB_INVARIANT, LAB_LIFECYCLE and those of `loadModule`, for a story that cannot be played. */
   static async create(story: ActorStory, options: StoryModelOptions): Promise<StoryModel> {
     const load = async (path: string | undefined) => (path === undefined ? undefined : options.loadModule?.(path));
     const model = new StoryModel(story, options, {
@@ -134,13 +150,14 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       wake: (to, slot) => this.#leader.wake(to, slot),
     });
     this.#user = new StoryUser({ story, pool, store, surroundings: this.#surroundings });
-    this.#judge = new StoryJudge({ story, kinds, pool, user: this.#user, exported: modules.invariants });
+    this.tally = options.tally ?? new StoryTally(story);
+    for (const part of [store, this.#leader, this.#surroundings])
+      for (const name of part.models) this.tally.models.add(name);
+    const checks = new StoryChecks(story, modules.invariants, this.tally);
+    this.guarantees = checks.names;
+    this.#judge = new StoryJudge({ story, pool, user: this.#user, checks, tally: this.tally });
     const lanes = LANE_KINDS.map(() => ({ cache: pool.table([]), unseen: [], store: pool.table([]) }));
     this.first = { lanes, actors: [], late: [], openNames: [], history: StoryHistory.first() };
-  }
-
-  get guarantees(): readonly string[] {
-    return this.#judge.guarantees;
   }
 
   /**
@@ -154,17 +171,23 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     let healed = await this.heal(created);
     // If the setup itself goes wrong, the search begins before it, and so finds the steps that lead there.
     this.#judge.isEstablished = healed.broken === undefined;
+    if (healed.broken === undefined) healed.state = await this.after(healed.state, { take: () => undefined });
     this.first = healed.broken === undefined ? healed.state : created;
     const steps: ActorStep[] = healed.broken === undefined ? [] : [{ do: 'heal' }];
     let isWrong = false;
-    for (let told = 0; ; told += 1) {
+    for (;;) {
+      const { told } = healed.state.history.facts;
       if (healed.broken === NEVER_HEALS && !isWrong) this.known = { steps: [...steps], broken: NEVER_HEALS };
       isWrong ||= healed.broken !== undefined;
       const step = this.story.steps[told];
       if (step === undefined) return;
-      if (!user.canTakeStep(new StateDraft(healed.state)))
+      const draft = new StateDraft(healed.state);
+      if (!user.canTakeStep(draft)) {
+        // After a violation the search tells why. A wait that fails by itself is such a violation too.
+        if (isWrong || step.do === 'wait') return;
         throw storyFault(this.story, `step ${told + 1} (${describeUserStep(step)}): there is no such object by then`);
-      healed = await this.heal(await this.after(healed.state, { take: (to) => user.takeStep(to) }), { goesOn: true });
+      }
+      healed = await this.heal(await this.after(healed.state, this.#userStep), { goesOn: true });
       steps.push({ do: 'user' }, { do: 'heal' });
     }
   }
@@ -179,12 +202,16 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     const asleep = isQuiet ? steps.find(({ step }) => step.do === 'reconcile') : undefined;
     const time = this.#leader.timeStep(draft, isQuiet);
     if (time !== undefined) steps.push(time);
-    if (this.#user.canTakeStep(draft))
-      steps.push({ step: { do: 'user' }, process: undefined, take: (to) => this.#user.takeStep(to) });
-    const violations = this.#judge.judge(state, isQuiet && time === undefined);
-    if (asleep === undefined || !this.guarantees.includes(WAKE_UPS)) return { steps, violations };
-    const message = `${asleep.step.of} has something to write, but no change has woken its actor`;
-    return { steps, violations: [{ rule: WAKE_UPS, message }, ...violations] };
+    if (this.#user.canTakeStep(draft)) steps.push(this.#userStep);
+    const rest = { isIdle: isQuiet, isQuiet: isQuiet && time === undefined, asleep: asleep?.step.of };
+    return { steps, ...this.#judge.judge(draft, rest) };
+  }
+
+  /** Surveys a state, and counts it as examined. */
+  visit(state: ActorsState): StateSurvey {
+    const survey = this.survey(state);
+    this.tally.count(survey, state.history.facts);
+    return survey;
   }
 
   /** Returns the state after a step. What the step does is appended to `events`. */
@@ -197,6 +224,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       const draft = new StateDraft(state, events && []);
       step.take(draft);
       this.#leader.endStep(draft);
+      if (this.#judge.isEstablished) this.#user.endWaits(draft);
       events?.push(...draft.events!);
       return draft;
     });
@@ -205,7 +233,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
   expand(
     state: ActorsState,
   ): SimGraphExpansion<ActorsState, ActorStep> | Promise<SimGraphExpansion<ActorsState, ActorStep>> {
-    const { steps, violations } = this.survey(state);
+    const { steps, violations } = this.visit(state);
     const edges: { step: ActorStep; to: ActorsState; process: number | undefined }[] = [];
     if (state.lanes[POD_LANE]!.store.versions.length > (this.story.maxPods ?? Infinity))
       return { edges, violations, isCutOff: true };
@@ -255,9 +283,9 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     const charts = this.#leader.decisions.flatMap((one, lane) =>
       one ? [[LANE_KINDS[lane]!, one.coverage.report()] as const] : [],
     );
-    const models = ['the log', 'caches', 'the scheduler', 'kubelets around their machines', 'the garbage collector'];
     return {
-      models: [...models, ...(this.#kinds.has('Node') ? ['heartbeats'] : [])],
+      guarantees: this.tally.checks().flatMap(({ name, applied }) => (applied > 0 ? name : [])),
+      models: [...this.tally.models],
       charts: {
         ...Object.fromEntries(charts),
         Pod: this.#kubeletCharts.Pod.report(),

@@ -27,7 +27,7 @@ export class StoryRun implements SimSearchRun<ActorStep> {
   constructor(model: StoryModel) {
     this.#model = model;
     this.state = model.first;
-    this.#survey = model.survey(model.first);
+    this.#survey = model.visit(model.first);
     this.broken = this.#survey.violations[0];
   }
 
@@ -52,7 +52,7 @@ export class StoryRun implements SimSearchRun<ActorStep> {
     const arrive = (after: ActorsState, broken?: GuaranteeViolation): boolean => {
       this.state = after;
       this.last = { step, before, after, events };
-      this.#survey = this.#model.survey(after);
+      this.#survey = this.#model.visit(after);
       this.broken = broken ?? this.#survey.violations[0];
       return true;
     };

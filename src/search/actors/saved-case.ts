@@ -1,4 +1,5 @@
 /** Validates a saved run of the world `actors`. */
+import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import {
   createValidator,
@@ -12,16 +13,14 @@ import {
   stringValidator,
   taggedUnionValidator,
   type Validator,
+  booleanValidator,
+  integerRangeValidator,
+  mapValidator,
 } from '#src/base/validators.ts';
 import { recordWithSameValue, type SimCaseFileSchema, wholeNumberValidator } from '#src/search/case-fields.ts';
+import { CASCADES } from '#src/sim/story/steps.ts';
 import { ACTOR_STEP_NAMES } from './steps.ts';
-import {
-  ACTOR_FAULT_NAMES,
-  faultCountValidator,
-  STORY_FIELD_VALIDATORS,
-  storyReplicasValidator,
-  storyTargetValidator,
-} from './story.ts';
+import { ACTOR_FAULT_NAMES } from './story.ts';
 
 /** The registry checks a manifest when the story begins. Reading a story's file has dropped every null from it. */
 const manifestValidator: Validator = (value, place) => {
@@ -34,24 +33,41 @@ const manifestValidator: Validator = (value, place) => {
   return value;
 };
 
-const target = storyTargetValidator;
+const targeted = {
+  target: nonEmptyTextValidator,
+  namespace: optionalValidator(stringValidator),
+  selector: optionalValidator(mapValidator(stringValidator)),
+};
+const json = createValidator((text) => typeof text === 'string' && /^[{"]/.test(text), 'JSON');
+const texts = listValidator(nonEmptyTextValidator);
+const milliseconds = createValidator((ms) => typeof ms === 'number' && ms >= 0, 'a number of milliseconds');
+
 export const ACTORS_SIM_CASE_SCHEMA: SimCaseFileSchema = {
   setup: objectValidator({
-    ...STORY_FIELD_VALIDATORS,
     name: stringValidator,
     setup: listValidator(manifestValidator),
     steps: listValidator(
       taggedUnionValidator('do', {
-        apply: { objects: listValidator(manifestValidator) },
-        patch: { target, patch: createValidator((text) => typeof text === 'string' && text.startsWith('{'), 'JSON') },
-        scale: { target, replicas: storyReplicasValidator },
-        image: { target, to: nonEmptyTextValidator },
-        ...recordWithSameValue(['undo', 'delete', 'lose'], { target }),
+        apply: { objects: listValidator(manifestValidator), isServerSide: optionalValidator(booleanValidator) },
+        patch: { ...targeted, patch: json, subresource: optionalValidator(stringValidator) },
+        scale: { ...targeted, replicas: wholeNumberValidator },
+        image: { ...targeted, to: nonEmptyTextValidator },
+        delete: { ...targeted, cascade: optionalValidator(enumValidator(Object.keys(CASCADES))) },
+        wait: { ...targeted, until: json, timeoutMs: optionalValidator(milliseconds) },
+        sleep: { ms: milliseconds },
+        ...recordWithSameValue(['undo', 'lose'], targeted),
       }),
     ),
-    faults: objectValidator(recordWithSameValue(ACTOR_FAULT_NAMES, faultCountValidator)),
-    lag: optionalValidator(STORY_FIELD_VALIDATORS.lag),
-    maxPods: optionalValidator(STORY_FIELD_VALIDATORS.maxPods),
+    faults: objectValidator(recordWithSameValue(ACTOR_FAULT_NAMES, wholeNumberValidator)),
+    lag: optionalValidator(wholeNumberValidator),
+    maxPods: optionalValidator(wholeNumberValidator),
+    nodes: integerRangeValidator(1, 100),
+    pods: enumValidator(['instant', 'stepwise', 'real']),
+    neverReady: texts,
+    without: listValidator(enumValidator(HOST_SAFEGUARD_NAMES)),
+    waive: texts,
+    require: optionalValidator(texts),
+    accept: optionalValidator(texts),
     lifecycle: optionalValidator(stringValidator),
     invariants: optionalValidator(stringValidator),
   }),

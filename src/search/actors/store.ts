@@ -52,6 +52,7 @@ export function generatedNameBytes(number: number): Uint8Array {
 }
 
 export class StoryStore {
+  readonly models = ['the log'];
   readonly #pool: ObjectPool;
   readonly #settle: () => Promise<void>;
   readonly #isReduced: boolean;

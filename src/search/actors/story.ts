@@ -1,14 +1,9 @@
-/** A story of the world `actors`: the objects that exist, what the user does to them, and the faults that may happen. */
-import { HOST_SAFEGUARD_NAMES, type HostSafeguardName } from '#actors/safeguards.ts';
+/** A story of Kontiki's own controllers: the objects that exist, what the user does to them, and the faults that may happen. */
+import type { HostSafeguardName } from '#actors/safeguards.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import {
-  enumValidator,
-  integerRangeValidator,
-  listValidator,
-  nonEmptyTextValidator,
-  textValidator,
-} from '#src/base/validators.ts';
+import { Fault } from '#src/base/fault.ts';
 import { recordWithSameValue } from '#src/search/case-fields.ts';
+import { titleOfStep, type StoryStep } from '#src/sim/story/steps.ts';
 
 /** The faults that may happen at any step, each with its name in a sentence. Caches may lag in every story. */
 export const ACTOR_FAULTS = {
@@ -24,20 +19,12 @@ export type ActorFaultCounts = Readonly<Record<keyof typeof ACTOR_FAULTS, number
 export const ACTOR_FAULT_NAMES = Object.keys(ACTOR_FAULTS) as (keyof ActorFaultCounts)[];
 export const NO_ACTOR_FAULTS: ActorFaultCounts = recordWithSameValue(ACTOR_FAULT_NAMES, 0);
 
-/** A step of the user. A `target` is `Kind/name`, and a `patch` is a merge patch as JSON. */
-export type UserStep =
-  | { readonly do: 'apply'; readonly objects: readonly KubeObject[] }
-  | { readonly do: 'patch'; readonly target: string; readonly patch: string }
-  | { readonly do: 'scale'; readonly target: string; readonly replicas: number }
-  | { readonly do: 'image'; readonly target: string; readonly to: string }
-  | { readonly do: 'undo' | 'delete' | 'lose'; readonly target: string };
-
 export interface ActorStory {
   readonly name: string;
   /** The objects that exist, and have come to rest, when the search begins. */
   readonly setup: readonly KubeObject[];
   /** The user's steps. They happen in this order, each at any moment after the one before. */
-  readonly steps: readonly UserStep[];
+  readonly steps: readonly StoryStep[];
   /** How often each fault may happen at most. */
   readonly faults: ActorFaultCounts;
   /** The most changes by which a cache may lag; by default any number. */
@@ -46,13 +33,17 @@ export interface ActorStory {
   readonly maxPods?: number;
   /** The number of nodes, which matters only if one is lost. */
   readonly nodes: number;
-  /** With `instant`, a Pod is bound and starts in one step, and stops and is removed in one. */
-  readonly pods: 'instant' | 'stepwise';
+  /** With `instant`, a Pod is bound and starts in one step, and stops and is removed in one. Only real nodes take `real`. */
+  readonly pods: 'instant' | 'stepwise' | 'real';
   /** The images whose Pods never become ready. */
   readonly neverReady: readonly string[];
   readonly without: readonly HostSafeguardName[];
   /** The guarantees that are not checked. */
   readonly waive: readonly string[];
+  /** The guarantees that must apply for the story to pass. */
+  readonly require?: readonly string[];
+  /** The causes of violations that are known, and do not end the search. */
+  readonly accept?: readonly string[];
   /** The path of a module with guards, actions and delays (actors/lifecycles.ts). */
   readonly lifecycle?: string;
   /** The path of a module with further invariants. */
@@ -79,7 +70,7 @@ export function neverBecomesReady(
   return (spec?.containers ?? []).some(({ image = '' }) => neverReady.includes(image));
 }
 
-export function describeUserStep(step: UserStep): string {
+export function describeUserStep(step: StoryStep): string {
   switch (step.do) {
     case 'apply':
       return `applies ${step.objects.map(({ kind, metadata }) => `${kind}/${metadata?.name}`).join(', ')}`;
@@ -95,6 +86,8 @@ export function describeUserStep(step: UserStep): string {
       return `deletes ${step.target}`;
     case 'lose':
       return `switches ${step.target} off`;
+    default:
+      return `takes the step '${titleOfStep(step)}'`;
   }
 }
 
@@ -113,18 +106,5 @@ export function describeActorStory({ name, faults, lag, maxPods, without, waive 
   ].join('');
 }
 
-export const storyTargetValidator = textValidator(
-  /^[A-Z][A-Za-z]*\/[^/\s]+$/,
-  'a kind and a name, like Deployment/web',
-);
-export const STORY_FIELD_VALIDATORS = {
-  lag: integerRangeValidator(0, 100),
-  maxPods: integerRangeValidator(1, 100),
-  nodes: integerRangeValidator(2, 5),
-  pods: enumValidator(['instant', 'stepwise']),
-  neverReady: listValidator(nonEmptyTextValidator),
-  without: listValidator(enumValidator(HOST_SAFEGUARD_NAMES)),
-  waive: listValidator(nonEmptyTextValidator),
-};
-export const faultCountValidator = integerRangeValidator(0, 10);
-export const storyReplicasValidator = integerRangeValidator(0, 20);
+export const storyFault = (story: ActorStory, why: string): Fault =>
+  new Fault('SIM_STORY', `story '${story.name}': ${why}`, 'never');

@@ -33,6 +33,7 @@ const FOREGROUND_FINALIZER = 'foregroundDeletion';
 type PodAction = 'bind' | KubeletEvent | 'remove';
 
 export class StorySurroundings {
+  readonly models = ['the scheduler', 'kubelets around their machines', 'the garbage collector'];
   readonly #pool: ObjectPool;
   readonly #store: StoryStore;
   readonly #story: ActorStory;

@@ -1,10 +1,22 @@
 /** Turns the objects and steps of a story into writes, as kubectl would send them. */
-import type { KubeObject } from '#src/api/object.ts';
+import { type KubeObject, deepEqual } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
+import { computeApplyPatch } from '#src/api/patch/apply-patch.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
+import {
+  CASCADES,
+  isSameObject,
+  manifestsOfStory,
+  patchOfStep,
+  type StepOf,
+  type StepTarget,
+  type TargetedStep,
+  titleOfObject,
+  whatWaitLacks,
+} from '#src/sim/story/steps.ts';
 import {
   LANE_KINDS,
   LANE_RESOURCES,
@@ -17,7 +29,7 @@ import {
 } from './objects.ts';
 import type { StateDraft } from './state.ts';
 import type { StoryStore } from './store.ts';
-import { type ActorStory, describeUserStep, storyNodeName, type UserStep } from './story.ts';
+import { type ActorStory, describeUserStep, storyNodeName, storyFault } from './story.ts';
 import type { StorySurroundings } from './surroundings.ts';
 
 /** The kinds that a story may bring, each with the kinds that its controller adds. */
@@ -38,26 +50,18 @@ const FIXED_KINDS: Readonly<Record<string, ResourceRef>> = {
   PriorityClass: { group: 'scheduling.k8s.io', version: 'v1', resource: 'priorityclasses' },
 };
 
-export const storyFault = (story: ActorStory, why: string): Fault =>
-  new Fault('SIM_STORY', `story '${story.name}': ${why}`, 'never');
-
 const namespaceOf = ({ kind, metadata }: KubeObject): string | undefined =>
   kind === 'Namespace' || kind === 'PriorityClass' || kind === 'Node' ? undefined : (metadata?.namespace ?? 'default');
 
-const manifestsOf = ({ setup, steps }: ActorStory): KubeObject[] => [
-  ...setup,
-  ...steps.flatMap((step) => (step.do === 'apply' ? step.objects : [])),
-];
-
 /** Returns the kinds whose controllers a story needs. Faults: SIM_STORY for a kind that this world lacks. */
 export function controlledKindsOf(story: ActorStory): Set<LaneKind> {
-  const kinds = manifestsOf(story).flatMap(({ kind = '', metadata }) => {
+  const kinds = manifestsOfStory(story).flatMap(({ kind = '', metadata }) => {
     if (Object.hasOwn(FIXED_KINDS, kind)) return [];
     if (Object.hasOwn(STORY_KINDS, kind)) return STORY_KINDS[kind]!;
     const known = Object.keys({ ...STORY_KINDS, ...FIXED_KINDS }).join(', ');
     throw storyFault(story, `${kind}/${metadata?.name} is of a kind that this world lacks; it has ${known}`);
   });
-  const concernsNodes = story.steps.some((step) => step.do !== 'apply' && step.target.startsWith('Node/'));
+  const concernsNodes = story.steps.some((step) => 'target' in step && step.target.startsWith('Node/'));
   return new Set([...kinds, ...(story.faults.lostNodes > 0 || concernsNodes ? ['Node' as const] : [])]);
 }
 
@@ -78,16 +82,19 @@ export class StoryUser {
    */
   readonly asked: Map<ObjectSlot, readonly (KubeObject | undefined)[]>[] = [];
 
+  /** The objects that never change, as their manifests have them. */
+  readonly fixed: KubeObject[] = [];
+
   constructor(setup: UserSetup) {
     this.#setup = setup;
-    this.#manifests = manifestsOf(setup.story);
+    this.#manifests = manifestsOfStory(setup.story);
   }
 
   async createFixedObjects(): Promise<void> {
     const { story, store } = this.#setup;
     const namespaces = new Map<string, string | undefined>();
     for (const object of this.#manifests) {
-      const title = `${object.kind}/${object.metadata?.name}`;
+      const title = titleOfObject(object);
       if (remembered(namespaces, title, () => namespaceOf(object)) !== namespaceOf(object))
         throw storyFault(story, `${title} is in two namespaces; give one of them another name`);
     }
@@ -95,6 +102,12 @@ export class StoryUser {
       const resource = FIXED_KINDS[object.kind ?? ''];
       return resource === undefined ? [] : [{ resource, object: withNamespace(object) }];
     });
+    for (const { object } of fixed) {
+      const earlier = this.fixed.find((one) => isSameObject(one, object));
+      if (earlier === undefined) this.fixed.push(object);
+      else if (!deepEqual(earlier, object))
+        throw storyFault(story, `${titleOfObject(object)} cannot change in the search; --target simulator takes that`);
+    }
     const names = new Set(['default', ...namespaces.values().filter((name) => name !== undefined)]);
     await store.createFixed(names, fixed).catch((error: unknown) => {
       throw storyFault(story, errorMessageOf(error));
@@ -116,18 +129,34 @@ export class StoryUser {
   /** Returns true if the user has another step, and its object exists. */
   canTakeStep(state: StateDraft): boolean {
     const step = this.#setup.story.steps[state.history.facts.told];
-    if (step === undefined || step.do === 'apply') return step !== undefined;
-    const slot = this.#slotOf(step.target);
+    if (step === undefined || step.do === 'wait') return false;
+    if (!('target' in step)) return true;
+    const slot = this.#slotOf(step);
     if (state.stored(slot) === undefined) return false;
     const { lostNodes } = state.history.facts;
     const others = state.lanes[NODE_LANE]!.store.versions.filter((node) => node.slot !== slot);
     return step.do !== 'lose' || others.some((node) => !(node.slot.name in lostNodes));
   }
 
+  /** Returns the next step if it is a `wait`, with what it still lacks. */
+  waitOf(state: StateDraft): { lack: string | undefined } | undefined {
+    const step = this.#setup.story.steps[state.history.facts.told];
+    if (step?.do !== 'wait') return undefined;
+    const stored = state.stored(this.#slotOf(step));
+    return { lack: whatWaitLacks(step, stored === undefined ? [] : [stored.object]) };
+  }
+
+  /** A `wait` ends in the first state that fits, as with a watch. Otherwise each passing state could be missed. */
+  endWaits(draft: StateDraft): void {
+    for (let wait = this.waitOf(draft); wait !== undefined && wait.lack === undefined; wait = this.waitOf(draft))
+      this.takeStep(draft);
+  }
+
   takeStep(draft: StateDraft): void {
     const { told } = draft.history.facts;
     const step = this.#setup.story.steps[told]!;
     const place = `step ${told + 1} (${describeUserStep(step)})`;
+    if (step.do === 'sleep' || step.do === 'pods') throw storyFault(this.#setup.story, `${place}: the search lacks it`);
     const slots = step.do === 'apply' ? this.#apply(draft, step.objects, place) : this.#change(draft, step, place);
     draft.history = draft.history.after('tell', () => ({ told: told + 1 }));
     if (this.asked[told + 1] !== undefined) return;
@@ -137,26 +166,31 @@ export class StoryUser {
     this.asked[told + 1] = asked;
   }
 
-  /** Creates each object, or merges it into the one that exists. */
+  /** Creates each object, or applies it to the one that exists. */
   #apply(draft: StateDraft, objects: readonly KubeObject[], place: string): ObjectSlot[] {
-    return objects.flatMap((object) => {
+    return objects.flatMap((object, at) => {
       const lane = LANE_KINDS.indexOf(object.kind as LaneKind);
       if (lane < 0) return [];
       const slot = this.#setup.pool.slot(lane, namespaceOf(object), object.metadata?.name ?? '');
       const { resource, namespace } = whereOf(slot);
       const exists = draft.stored(slot) !== undefined;
-      this.#write(draft, `${place}, ${slot.title}`, `${exists}`, () =>
+      this.#write(draft, `${place}, ${slot.title}`, `${at} ${exists}`, () =>
         exists
-          ? patchOf(slot, 'strategic', object)
+          ? patchOf(slot, computeApplyPatch(this.#appliedBefore(object), object))
           : { verb: 'create', resource, namespace, object: withNamespace(object) },
       );
       return [slot];
     });
   }
 
-  #change(draft: StateDraft, step: Exclude<UserStep, { do: 'apply' }>, place: string): ObjectSlot[] {
+  #appliedBefore(manifest: KubeObject): KubeObject | undefined {
+    return this.#manifests.slice(0, this.#manifests.indexOf(manifest)).findLast((one) => isSameObject(one, manifest));
+  }
+
+  #change(draft: StateDraft, step: Exclude<TargetedStep, StepOf<'pods'>>, place: string): ObjectSlot[] {
     const { story, surroundings } = this.#setup;
-    const slot = this.#slotOf(step.target);
+    const slot = this.#slotOf(step);
+    if (step.do === 'wait') return [];
     if (step.do === 'lose') {
       if (slot.kind !== 'Node') throw storyFault(story, `${place}: only a Node can be lost, such as Node/node-1`);
       surroundings.loseNode(draft, slot);
@@ -164,20 +198,18 @@ export class StoryUser {
     }
     if (slot.kind === 'Pod') draft.history = draft.history.afterDisturbing(1);
     this.#write(draft, place, '', () => {
-      if (step.do === 'patch') return patchOf(slot, 'merge', JSON.parse(step.patch));
       if (step.do === 'delete')
-        return { verb: 'delete', ...whereOf(slot), options: { propagationPolicy: 'Background' } };
-      const template = (draft.stored(slot)!.object as Deployment).spec?.template;
-      if (template === undefined || slot.kind === 'Job')
-        throw storyFault(story, `${place}: a ${slot.kind} has no such step; use patch`);
-      if (step.do === 'scale') return patchOf(slot, 'merge', { spec: { replicas: step.replicas } });
-      if (step.do === 'image')
-        return patchOf(slot, 'json', replacing('/spec/template/spec/containers/0/image', step.to));
-      const earlier = (this.asked[draft.history.facts.told]!.get(slot) ?? [])
-        .map((object) => (object as Deployment | undefined)?.spec?.template)
-        .findLast((one) => one !== undefined && JSON.stringify(one) !== JSON.stringify(template));
-      if (earlier === undefined) throw storyFault(story, `${place}: there is no earlier template; change it first`);
-      return patchOf(slot, 'json', replacing('/spec/template', earlier));
+        return {
+          verb: 'delete',
+          ...whereOf(slot),
+          options: { propagationPolicy: CASCADES[step.cascade ?? 'background'] },
+        };
+      const asked = this.asked[draft.history.facts.told]!.get(slot) ?? [];
+      try {
+        return patchOf(slot, patchOfStep(step, [...asked, draft.stored(slot)!.object]));
+      } catch (error) {
+        throw storyFault(story, `${place}: ${errorMessageOf(error)}`);
+      }
     });
     return [slot];
   }
@@ -192,8 +224,8 @@ export class StoryUser {
     if (answer instanceof Error) throw storyFault(story, `${place}: ${answer.message.replace(/"\{.{200,}\}": /, '')}`);
   }
 
-  /** An object that a controller has made is looked for in the namespace of the first manifest that has one. */
-  #slotOf(target: string): ObjectSlot {
+  /** The steps of cases that 0.7.0 has saved have no namespace; it follows from the manifests. */
+  #slotOf({ target, namespace }: StepTarget): ObjectSlot {
     const [kind, name = ''] = target.split('/');
     const lane = LANE_KINDS.indexOf(kind as LaneKind);
     if (lane < 0)
@@ -201,16 +233,18 @@ export class StoryUser {
     const manifest =
       this.#manifests.find((one) => one.kind === kind && one.metadata?.name === name) ??
       this.#manifests.find((one) => namespaceOf(one) !== undefined);
-    return this.#setup.pool.slot(lane, lane === NODE_LANE ? undefined : manifest && namespaceOf(manifest), name);
+    return this.#setup.pool.slot(
+      lane,
+      lane === NODE_LANE ? undefined : (namespace ?? (manifest && namespaceOf(manifest))),
+      name,
+    );
   }
 }
 
 const whereOf = ({ kind, namespace, name }: ObjectSlot) => ({ resource: LANE_RESOURCES[kind], namespace, name });
 
-const patchOf = (slot: ObjectSlot, type: 'merge' | 'strategic' | 'json', body: unknown): Write =>
+const patchOf = (slot: ObjectSlot, { type, body }: { type: 'merge' | 'strategic' | 'json'; body: unknown }): Write =>
   ({ verb: 'patch', ...whereOf(slot), patch: { type, body, fieldValidation: 'Strict' } }) as Write;
-
-const replacing = (path: string, value: unknown): object[] => [{ op: 'replace', path, value }];
 
 function withNamespace(object: KubeObject): KubeObject {
   const namespace = namespaceOf(object);

@@ -10,8 +10,9 @@ import { StoryModel, type StoryModelOptions } from './model.ts';
 import { StoryRun } from './run.ts';
 import type { ActorStep } from './steps.ts';
 import { ACTOR_FAULT_NAMES, type ActorStory, describeActorStory } from './story.ts';
+import { StoryTally } from './tally.ts';
 
-export interface ActorsWorldOptions extends Omit<StoryModelOptions, 'mark'> {
+export interface ActorsWorldOptions extends Omit<StoryModelOptions, 'mark' | 'tally'> {
   /** The stories of the exhaustive search. */
   readonly stories: readonly ActorStory[];
   /** If true, the guided search samples `stories` too, instead of drawing its own. */
@@ -20,19 +21,26 @@ export interface ActorsWorldOptions extends Omit<StoryModelOptions, 'mark'> {
 
 export interface ActorsSimWorld extends SearchableSimWorld<ActorStory, ActorStep> {
   begin(story: ActorStory, mark: (name: string) => void): Promise<StoryRun>;
+  /** What has been examined of each of `stories`. */
+  readonly tallies: ReadonlyMap<ActorStory, StoryTally>;
 }
 
 export function createActorsSimWorld(options: ActorsWorldOptions): ActorsSimWorld {
   const { stories, samplesStories = false } = options;
   /** What a model has learned serves all runs of its story. */
   const models = new WeakMap<ActorStory, Promise<StoryModel>>();
+  const tallies = new Map(stories.map((story) => [story, new StoryTally(story)]));
+  /** A sample works on copies, so that a model's memory is freed with its setup. They share their list of steps. */
+  const tallyOf = (story: ActorStory): StoryTally =>
+    tallies.get(stories.find(({ steps }) => steps === story.steps) ?? story) ?? new StoryTally(story);
   return {
+    tallies,
     name: 'actors',
     marks: LEADER_MARKS,
     stepsPerSetup: 2500,
     drawSetup: (prng) => (samplesStories ? { ...stories[prng.below(stories.length)]! } : drawActorStory(prng)),
     async begin(story, mark) {
-      if (!models.has(story)) models.set(story, StoryModel.create(story, options));
+      if (!models.has(story)) models.set(story, StoryModel.create(story, { ...options, tally: tallyOf(story) }));
       const model = await models.get(story)!;
       model.mark = mark;
       return new StoryRun(model);
@@ -43,6 +51,9 @@ export function createActorsSimWorld(options: ActorsWorldOptions): ActorsSimWorl
         ...story,
         faults: { ...story.faults, [fault]: 0 },
       })),
-    graph: { setups: stories, begin: (story, mark) => StoryModel.create(story, { ...options, mark }) },
+    graph: {
+      setups: stories,
+      begin: (story, mark) => StoryModel.create(story, { ...options, mark, tally: tallyOf(story) }),
+    },
   };
 }

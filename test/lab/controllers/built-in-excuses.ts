@@ -15,7 +15,7 @@ interface Accepted {
 }
 
 /** The faults after which a new leader continues without the old leader's in-memory state. */
-const IN_MID_STEP: readonly ControllerFaultKind[] = ['crash', 'leader-change', 'second-instance'];
+const IN_MID_STEP: readonly ControllerFaultKind[] = ['kill', 'leader-change', 'second-instance'];
 const NEW_LEADER: readonly ControllerFaultKind[] = [...IN_MID_STEP, 'stale-state'];
 
 const ACCEPTED: readonly Accepted[] = [

@@ -80,9 +80,9 @@ const FOUND: [string, string, RegExp][] = [
   [
     'all Pods of an unresponsive node are marked at once',
     'node-falls-silent',
-    /^crash update pods\/status \S+web-\S+ by node$/,
+    /^kill update pods\/status \S+web-\S+ by node$/,
   ],
-  ['Endpoints get the trigger time of their slices', 'node-reports-not-ready', /^crash update endpointslices/],
+  ['Endpoints get the trigger time of their slices', 'node-reports-not-ready', /^kill update endpointslices/],
 ];
 
 for (const [title, story, place] of FOUND)
@@ -97,7 +97,7 @@ test.serial(
       t,
       await tryFederation('berlin', (planned) =>
         planned.filter(
-          ({ kind, what }) => kind === 'crash' && /^patch rolebindings\S+ kontiki:federation:world$/.test(what),
+          ({ kind, what }) => kind === 'kill' && /^patch rolebindings\S+ kontiki:federation:world$/.test(what),
         ),
       ),
     ),

@@ -47,7 +47,7 @@ const MISTAKES: [string, string][] = [
   [`${ALL}story: [{ delete: a/b/c }]`, "story[0].delete: is 'a/b/c'; it must be Kind/name"],
   [`${ALL}story: [{ pods: Pod, state: broken }]`, "story[0].state: is 'broken'; it must be ready"],
   [`${ALL}story: [{ apply: { apiVersion: v1, kind: Pod } }]`, 'story[0].apply: the manifest needs metadata.name'],
-  [`${ALL}${SLEEP}faults: [crush]`, "faults[0]: is 'crush' (crash?)"],
+  [`${ALL}${SLEEP}faults: [kil]`, "faults[0]: is 'kil' (kill?)"],
   [`${ALL}${SLEEP}faults: crash\nexpect: stale-state`, 'expect: has stale-state, which is not played'],
   [`${ALL}${SLEEP}pods: real`, 'the simulator runs no containers'],
   [`${ALL}${SLEEP}references: 1`, 'references: is 1; it must be a whole number from 2'],
@@ -63,7 +63,7 @@ test.serial('manifests in an experiment file are parsed as kubectl parses YAML',
   const { story } = loadControllerExperiment(
     fileWith(`${ALL}story:\n  - patch: Pod/a\n    with:\n      mode: 0400\n      is: yes\n`),
   );
-  t.is(JSON.stringify(story[0]?.type === 'patch' && story[0].patch), '{"mode":256,"is":true}');
+  t.is(story[0]?.do === 'patch' && story[0].patch, '{"mode":256,"is":true}');
 });
 
 test.serial("a folder in an experiment's setup expands to its manifests, sorted by name", (t) => {
@@ -81,13 +81,13 @@ test.serial("a folder in an experiment's setup expands to its manifests, sorted 
 
 test.serial('a scenario step that fails without any injected fault is an error that names the step', async (t) => {
   await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ delete: deploy/web }]`)), {
-    message: 'step 1 (delete deploy/web): the API answers 404: deployments.apps "web" not found',
+    message: 'step 1 (delete Deployment/web): the API answers 404: deployments.apps "web" not found',
   });
   await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ wait: Pod/web, timeout: 1s }]`)), {
     message: 'step 1 (wait Pod/web): Pod/web does not exist after 1s',
   });
   await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ patch: ns/default, with: { spce: {} } }]`)), {
-    message: /^step 1 \(patch ns\/default\): .*unknown field "spce"/,
+    message: /^step 1 \(patch Namespace\/default\): .*unknown field "spce"/,
   });
 });
 
@@ -100,19 +100,21 @@ test.serial(
     const findings = join(folder, 'findings');
     const first = await lab('run', fileWith(short('token-with-first-member')), '--findings', findings);
     const said =
-      /crash: the controller is killed after the write 'create configmaps red-0'\n.*\n +Secret\/red-token: 0 existing/;
+      /kill: the controller is killed after the write 'create configmaps red-0'\n.*\n +Secret\/red-token: 0 existing/;
     t.is(first.code, 1);
     t.regex(first.text, said);
     t.notRegex(first.text, /red-token: 0 created/);
-    t.regex(first.text, /✘ teams: 2 of 4 runs with a fault differ/);
+    t.regex(first.text, /✘ teams: Secret[^]*2 of 4 runs with a fault differ/);
 
     const file = join(findings, readdirSync(findings).toSorted()[0]!);
-    const again = await lab('run', file);
+    const again = await lab('replay', file);
     t.is(again.code, 1);
     t.regex(again.text, said);
 
+    // Up to 0.7.0 the fault had another name, and `lab run` replayed it.
+    writeFileSync(file, readFileSync(file, 'utf8').replace('"kill"', '"crash"'));
     fileWith(short('none'));
-    t.deepEqual(await lab('run', file), { code: 0, text: '✔ the run shows no difference now\n' });
+    t.like(await lab('run', file), { code: 0 });
     const damaged = fileWith(readFileSync(file, 'utf8').replace('"crash"', '"crush"'), 'damaged.json');
     await t.throwsAsync(lab('run', damaged), { message: /the field finding.fault is missing or damaged/ });
   },
@@ -126,9 +128,9 @@ test.serial(
     const path = fileWith(`controller: { builtIn: job }\nnodes: 0\n${SLEEP}`);
     const { code, text } = await lab('run', path, '--json', json, '--junit', junit);
     t.is(code, 3);
-    t.regex(text, /the controller wrote nothing; .*\n\? experiment: not judged: no fault was played/);
+    t.regex(text, /\? experiment: not judged: no fault was played\n +the controller wrote nothing/);
     t.like(JSON.parse(readFileSync(json, 'utf8')), { results: [{ outcome: 'not-judged' }] });
-    t.regex(readFileSync(junit, 'utf8'), /<error message="not judged: no fault was played">/);
+    t.regex(readFileSync(junit, 'utf8'), /<error message="no fault was played">/);
   },
 );
 

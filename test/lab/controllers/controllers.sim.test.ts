@@ -4,6 +4,7 @@
  */
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
+import { judgeControllerTrial } from '#src/lab/controllers/evidence.ts';
 import start from '../../../cluster-config/experiments/controllers/teams.ts';
 import { loadControllerExperiment } from '#src/cli/lab/controllers.ts';
 import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
@@ -13,7 +14,7 @@ import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
 import type { ControllerFaultKind } from '#src/lab/controllers/experiment.ts';
 import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
 import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
-import { describeDifference, describeUnexpectedVerdict } from '#src/lab/controllers/text.ts';
+import { describeDifference } from '#src/lab/controllers/text.ts';
 import { createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
 import {
   builtIns,
@@ -76,7 +77,7 @@ test.serial(
 const NO_TOKEN = 'Secret/red-token: 0 existing, without faults 1';
 const TWO_TOKENS = 'Secret/red-token-*: 2 existing, without faults 1';
 const MISTAKES: [string, Parameters<typeof at>, string][] = [
-  ['token-with-first-member', ['crash', 'create configmaps red-0'], NO_TOKEN],
+  ['token-with-first-member', ['kill', 'create configmaps red-0'], NO_TOKEN],
   ['token-with-first-member', ['lost-answer', 'create configmaps red-0'], NO_TOKEN],
   ['generated-name', ['leader-change', 'create secrets red-token-*'], TWO_TOKENS],
   ['generated-name', ['second-instance', 'create secrets red-token-*'], TWO_TOKENS],
@@ -100,7 +101,7 @@ if (isLong)
       `the controller experiment variant ${variant.name} gives its expected result with 20 seeds`,
       async (t) => {
         for (let seed = 1; seed <= 20; seed += 1)
-          t.is(describeUnexpectedVerdict(variant, await tryTeams(variant.name, { seed })), undefined);
+          t.is(judgeControllerTrial(await tryTeams(variant.name, { seed }), { variant }).outcome, 'passed');
       },
     );
 
@@ -133,7 +134,7 @@ test.serial(
         return inner.withStage(setup, play);
       },
     };
-    const verdict = await tryTeams('correct', { target, choose: at('crash', 'create configmaps red-0') });
+    const verdict = await tryTeams('correct', { target, choose: at('kill', 'create configmaps red-0') });
     t.deepEqual(verdict.leftOut, ['Secret/red-token data.token']);
     t.like(verdict.findings[0]?.differences[0], { field: 'data.token', found: '(absent)' });
   },
@@ -149,7 +150,7 @@ test.serial(
       });
     const { findings, excused } = await play(['leader-change']);
     t.deepEqual([findings, excused[0]?.found], [[], '2']);
-    t.is((await play(['crash'])).findings.length, 1);
+    t.is((await play(['kill'])).findings.length, 1);
   },
 );
 
@@ -163,7 +164,10 @@ test.serial("an experiment's invariant is checked after every change, even in ru
     },
   });
   t.deepEqual(differencesOf(verdict), ['invariant tokenFirst: no token']);
-  t.is(describeUnexpectedVerdict(teams.variants[0]!, verdict), 'it fails without any fault');
+  t.like(judgeControllerTrial(verdict, { variant: teams.variants[0]! }), {
+    outcome: 'failed',
+    findings: [{ lines: ['without any fault'] }],
+  });
 });
 
 test.serial('a controller experiment reports an error that the controller does not handle as a failure', async (t) => {
@@ -180,14 +184,14 @@ test.serial('a controller experiment reports an error that the controller does n
     });
   const verdict = await tryTeams('correct', {
     target: targetOf(careless),
-    choose: at('crash', 'create secrets token'),
+    choose: at('kill', 'create secrets token'),
   });
   t.regex(differencesOf(verdict).join(), /^controller error: unhandled: secrets "token" already exists/);
 });
 
 test.serial('an experiment does not pass when its controller writes nothing', async (t) => {
   const verdict = await tryTeams('correct', { target: targetOf(() => undefined) });
-  t.regex(describeUnexpectedVerdict(teams.variants[0]!, verdict) ?? '', /no fault was played/);
+  t.regex(judgeControllerTrial(verdict, { variant: teams.variants[0]! }).reasons[0]!, /no fault was played/);
 });
 
 test.serial(
@@ -201,7 +205,7 @@ test.serial(
       isDeterministic: false,
       withStage: (...all) => (++runs === 3 ? wrong : right).withStage(...all),
     };
-    const verdict = await tryTeams('correct', { target, choose: at('crash', 'create configmaps red-0') });
+    const verdict = await tryTeams('correct', { target, choose: at('kill', 'create configmaps red-0') });
     t.deepEqual([verdict.findings.length, verdict.unconfirmed.length], [0, 1]);
   },
 );

@@ -58,7 +58,7 @@ export async function tryRestore(choose: Choice): Promise<ControllerVerdict> {
       name: 'restore',
       controller: { type: 'builtIn', name: 'restore' },
       expect: [],
-      faults: ['crash', 'lost-answer', 'leader-change', 'second-instance'],
+      faults: ['kill', 'lost-answer', 'leader-change', 'second-instance'],
     },
     story: storyOf(shared),
     invariants: { volumesHaveTheirContent: contentOf(shared), nothingIsLeft: leftoversOf(shared) },

@@ -8,14 +8,16 @@ import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import { type ControllerTrial, runControllerTrial } from '#src/lab/controllers/controllers.ts';
+import { judgeControllerTrial } from '#src/lab/controllers/evidence.ts';
 import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
-import { formatJunitReport } from '#src/lab/controllers/junit.ts';
 import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
 import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
-import { formatInconclusiveReasons, summarizeControllerVerdict } from '#src/lab/controllers/text.ts';
-import { type ControllerVerdict, decideControllerOutcome } from '#src/lab/controllers/verdict.ts';
+import type { ControllerVerdict } from '#src/lab/controllers/verdict.ts';
 import { createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
 import { ownController } from '#src/lab/controllers/simulated/programs.ts';
+import { invariantsOfExportedFunctions } from '#src/lab/story/former-forms.ts';
+import { formatVerdictsAsJunit } from '#src/lab/verdict/junit.ts';
+import { formatVerdict } from '#src/lab/verdict/text.ts';
 
 const experiment = loadControllerExperiment(new URL('../../fixtures/one-order.yaml', import.meta.url).pathname);
 const variant = experiment.variants[0]!;
@@ -90,6 +92,9 @@ const forgetful =
     await create('second');
   };
 
+const judge = (seen: ControllerVerdict, unjudgedMax = 0) => judgeControllerTrial(seen, { variant, unjudgedMax });
+const headlineOf = (seen: ControllerVerdict, unjudgedMax: number): string =>
+  formatVerdict(judge(seen, unjudgedMax))[0]!.replace(/^.*?: /, '');
 const placesOf = ({ findings }: ControllerVerdict): unknown[] => findings.map(({ fault }) => fault?.what);
 
 for (const isReal of [false, true])
@@ -121,7 +126,7 @@ test.serial(
     const lostAnswers = { variant: { ...variant, faults: ['lost-answer' as const] } };
     t.is((await play(targetOf(retrying, { isReal: true }), lostAnswers)).findings.length, 1, 'the defaults accuse it');
     const verdict = await play(targetOf(retrying, { isReal: true }), { ...lostAnswers, measuresTimes: true });
-    t.is(decideControllerOutcome(variant, verdict, 0), 'passed');
+    t.is(judgeControllerTrial(verdict, lostAnswers).outcome, 'passed');
     t.true(verdict.timing.patienceMs > 60_000);
   },
 );
@@ -131,13 +136,13 @@ test.serial(
   async (t) => {
     const target = () => targetOf(forgetful((run) => (run === 2 ? 5000 : 0)));
     const verdict = await play(target(), { quietMs: 2000, choose: (all) => all.slice(0, 1) });
-    t.is(summarizeControllerVerdict(variant, verdict, 0), 'not judged: the runs without faults disagree');
+    t.is(headlineOf(verdict, 0), 'not judged: the runs without faults disagree');
     t.regex(
-      formatInconclusiveReasons([verdict]).join('\n'),
+      judge(verdict).notes.join('\n'),
       /ConfigMap\/\* \(such as second\) count after step 1 \(.*\): 1 \| 0 \| 1\n.*raise 'quiet' above 2s/,
     );
     const excuse = createDifferenceFilter([{ object: 'ConfigMap/*', field: 'count' }]);
-    t.is(decideControllerOutcome(variant, await play(target(), { quietMs: 2000, excuse }), 0), 'passed');
+    t.is(judge(await play(target(), { quietMs: 2000, excuse })).outcome, 'passed');
   },
 );
 
@@ -166,20 +171,17 @@ test.serial(
       targetOf(async ({ run, create, touch }) => (await create('first')) && isExtra(run) && touch(), { isReal: true });
     const missed = await play(sometimes((run) => run === 2));
     t.like(missed.notReached, [{ what: 'patch configmaps order' }]);
-    t.is(summarizeControllerVerdict(variant, missed, 0), 'not judged: 1 place not reached');
-    t.regex(
-      formatInconclusiveReasons([missed]).join('\n'),
-      /'patch configmaps order' did not happen again\n.*set 'unjudgedMax: 1'/,
-    );
-    t.is(summarizeControllerVerdict(variant, missed, 1), "no finding; 1 place not judged, as 'unjudgedMax' allows");
+    t.is(headlineOf(missed, 0), 'not judged: 1 place not reached');
+    t.regex(judge(missed).notes.join('\n'), /'patch configmaps order' did not happen again\n.*set 'unjudgedMax: 1'/);
+    t.is(headlineOf(missed, 1), "no finding; 1 place not judged, as 'unjudgedMax' allows");
     // Run 4 tests the other injection point, so run 7 is the third attempt at the injection point under test.
-    t.is(decideControllerOutcome(variant, await play(sometimes((run) => run === 2 || run === 7)), 0), 'passed');
+    t.is(judge(await play(sometimes((run) => run === 2 || run === 7))).outcome, 'passed');
   },
 );
 
 test.serial('an experiment without injection points is inconclusive', async (t) => {
   const verdict = await play(targetOf(() => Promise.resolve()));
-  t.is(summarizeControllerVerdict(variant, verdict, 100), 'not judged: no fault was played');
+  t.is(headlineOf(verdict, 100), 'not judged: no fault was played');
 });
 
 test.serial(
@@ -191,8 +193,8 @@ test.serial(
     let turns = 0;
     const verdict = await play(target, { isTimeUp: () => (turns += 1) > 1 });
     t.like(verdict.played, [{ what: 'create configmaps first' }]);
-    t.is(summarizeControllerVerdict(variant, verdict, 0), 'not judged: 2 places not played in time');
-    const report = formatJunitReport([{ title: 'a <b>', variant, verdict, tookMs: 1500 }], 0);
+    t.is(headlineOf(verdict, 0), 'not judged: 2 places not played in time');
+    const report = formatVerdictsAsJunit([judgeControllerTrial(verdict, { title: 'a <b>', variant, tookMs: 1500 })]);
     t.regex(report, /<testsuite name="a &#60;b&#62;" tests="4" failures="0" errors="1" skipped="2" time="1.500">/);
   },
 );
@@ -208,11 +210,39 @@ test.serial(
     };
     const verdict = await play(target, { signal: stop.signal, onFinding: async () => stop.abort() });
     t.deepEqual([placesOf(verdict), verdict.notPlayed.length], [['create configmaps first'], 1]);
-    t.is(decideControllerOutcome(variant, verdict, 0), 'failed');
-    t.is(decideControllerOutcome({ expect: ['crash'] }, verdict, 0), 'not-judged');
+    t.is(judge(verdict).outcome, 'failed');
+    t.is(judgeControllerTrial(verdict, { variant: { ...variant, expect: ['kill'] } }).outcome, 'not-judged');
     t.regex(
-      formatJunitReport([{ title: 'a', variant, verdict, tookMs: 1 }], 0),
+      formatVerdictsAsJunit([judge(verdict)]),
       /<failure message="ConfigMap\/second: 0 existing, without faults 1">/,
     );
+  },
+);
+
+test.serial('an accepted difference passes, and does not hide another one of the same run', async (t) => {
+  const target = () =>
+    targetOf(
+      async ({ has, create }) =>
+        (await has('first')) || ((await create('first')) && (await create('second')) && create('third')),
+    );
+  const judgeWith = async (...accept: string[]) =>
+    judgeControllerTrial(await play(target(), { accept }), { variant, accept });
+  t.like(await judgeWith('count of ConfigMap/third after kill'), {
+    outcome: 'failed',
+    findings: [{ cause: 'count of ConfigMap/second after kill' }, { isAccepted: true, count: 2 }],
+  });
+  t.is((await judgeWith('count of ConfigMap/* after kill')).outcome, 'passed');
+});
+
+test.serial(
+  "an operator's invariant that never applies is not judged, and a strange answer is a mistake",
+  async (t) => {
+    const target = () => targetOf(({ create }) => create('first'));
+    const idle = await play(target(), { invariants: { idle: () => ({ notApplicable: 'no Secret' }) } });
+    t.is(headlineOf(idle, 0), "not judged: the check 'idle' never applied: no Secret");
+    for (const strange of [() => Promise.resolve('wrong'), () => ['wrong'], () => new Error('wrong'), () => 1])
+      await t.throwsAsync(play(target(), { invariants: invariantsOfExportedFunctions({ strange }) }), {
+        code: 'LAB_INVARIANT',
+      });
   },
 );

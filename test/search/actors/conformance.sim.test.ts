@@ -9,8 +9,9 @@ import { SimApiClient } from '#src/sim/api-client.ts';
 import { createSimCluster } from '#src/sim/cluster.ts';
 import type { StoryModel } from '#src/search/actors/model.ts';
 import type { ActorsState, StepEvent } from '#src/search/actors/state.ts';
-import type { ActorStory, UserStep } from '#src/search/actors/story.ts';
+import type { ActorStory } from '#src/search/actors/story.ts';
 import { decodeStoredObject } from '#src/server/registry/bytes.ts';
+import type { StoryStep } from '#src/sim/story/steps.ts';
 import { drained } from '#test/support/virtual.ts';
 import { Stage } from '#test/sim/script.ts';
 import { isLong } from '#test/sim/seeds.ts';
@@ -34,7 +35,7 @@ async function playOnNodes(story: ActorStory, seed: number): Promise<string[]> {
   for (const { engine } of cluster.nodes) engine.programs.set('report:1', { runMs: 1500, exitCode: 0 });
   const [leader, witness] = stage.roles();
   const client = new SimApiClient(cluster, 'user');
-  const take = async (step: UserStep): Promise<void> => {
+  const take = async (step: StoryStep): Promise<void> => {
     if (step.do === 'apply')
       for (const object of step.objects) await stage.settle(client.send('POST', pathOf(object), object));
     if (step.do !== 'image') return;

@@ -69,6 +69,7 @@ export function createSimControllerTarget(simulation: ControllerSimulation): Con
   };
   return {
     isDeterministic: true,
+    models: ['the log', 'clocks', 'the network'],
     defaults: DEFAULTS,
     async withStage({ seed }, play) {
       if (!isNew) formed ??= await form();

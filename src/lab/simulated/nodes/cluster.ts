@@ -176,11 +176,11 @@ export class ExperimentCluster {
     const near: Omit<ExperimentApi, 'travelBack'> = {
       nowMs: () => world.nowMs(),
       wait: (ms) => new Promise((resolve) => void world.after(ms, resolve)),
-      async call(turn, method, path, body) {
+      async call(turn, method, path, body, type = contentTypeOf(method)) {
         // Writes are charged where they are proposed, together with those of controllers (replicas.ts).
         if (work !== undefined && method === 'GET')
           await new Promise<void>((resolve) => work.request(nodeAt(turn).name, { count: 1, bytes: 0 }, resolve));
-        return await clients[turn % nodes.length]!.send(method, path, body, contentTypeOf(method));
+        return await clients[turn % nodes.length]!.send(method, path, body, type);
       },
       open: (turn, path) =>
         http.open({

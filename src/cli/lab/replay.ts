@@ -1,0 +1,112 @@
+/** `kontiki lab replay`: plays any saved finding again. It fails if the finding shows, and passes only if the run was the same. */
+import { errorMessageOf } from '#src/base/fault.ts';
+import { enumValidator, objectValidator, wholeNumberValidator } from '#src/base/validators.ts';
+import { tellCounterexample } from '#src/lab/exhaustive/exhaustive.ts';
+import { storyForNodes } from '#src/lab/story/other-target.ts';
+import type { SavedStoryRun } from '#src/lab/story/seeds.ts';
+import { decideVerdict, type LabEvidence, type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
+import { ACTORS_SIM_CASE_SCHEMA } from '#src/search/actors/saved-case.ts';
+import type { ActorStep } from '#src/search/actors/steps.ts';
+import type { ActorStory } from '#src/search/actors/story.ts';
+import { replaySimCase } from '#src/search/finding.ts';
+import { listRunChecks } from '#src/sim/run-checks.ts';
+import { readConsensusCaseFile, runConsensusCase } from '../sim/consensus.ts';
+import { readSavedSimulationCase } from '../sim/saved-case.ts';
+import { userModulesOf } from '../sim/search.ts';
+import { runWithWatchdog } from '../sim/watchdog.ts';
+import { loadSimWorld } from '../sim/worlds.ts';
+import { type ParsedFlags, readChoiceFlag, UsageError } from '../usage.ts';
+import { replayApplicationFinding } from './application/replay.ts';
+import { replayControllerFinding } from './controllers.ts';
+import { readJsonObject, replayCommandOf } from './finding-files.ts';
+import { replayMeasurementFinding } from './measurement-replay.ts';
+import { refuseOtherFlags, REPLAY_FLAGS } from './run-flags.ts';
+import { createStoryRunner } from './story.ts';
+import { VERDICT_FLAGS, VerdictWriter } from './verdict-writer.ts';
+
+const NODE_TARGETS = REPLAY_FLAGS.target.choices;
+
+export async function replayFinding(path: string, flags: ParsedFlags, signal: AbortSignal): Promise<number> {
+  for (const replay of [replayApplicationFinding, replayMeasurementFinding, replayControllerFinding]) {
+    const code = await replay(path, flags, signal);
+    if (code !== undefined) return code;
+  }
+  const saved = readJsonObject(path) ?? {};
+  const writer = await VerdictWriter.open(flags);
+  if ('target' in saved || (saved['world'] === 'actors' && 'target' in flags.values))
+    writer.add(await replayOnNodes(path, saved, { flags, signal }));
+  else if ('world' in saved || 'knobs' in saved) {
+    refuseOtherFlags(flags, Object.keys(VERDICT_FLAGS), 'this finding');
+    const startedMs = performance.now();
+    const evidence = await ('world' in saved ? replaySearchCase(path) : replayConsensusCase(path));
+    writer.add(
+      decideVerdict({
+        title: path,
+        summary: 'the finding is gone',
+        tookMs: performance.now() - startedMs,
+        ...evidence,
+      }),
+    );
+  } else throw new UsageError(`${path} is no finding; a failed run prints the command that replays it, after 'again:'`);
+  return writer.finish({ name: path, question: '', again: replayCommandOf(path), source: '' });
+}
+
+type ReplayEvidence = Omit<LabEvidence, 'title' | 'summary' | 'tookMs'>;
+
+async function replaySearchCase(path: string): Promise<ReplayEvidence> {
+  const saved = await readSavedSimulationCase(path);
+  const replay = async (): Promise<ReplayEvidence> => {
+    const world = await loadSimWorld(saved.world, saved.code);
+    const { broken, steps, skipped } = await replaySimCase(world, saved);
+    return {
+      findings: broken === undefined ? [] : [await tellCounterexample(world, { ...saved, broken })],
+      doubts:
+        skipped === 0
+          ? []
+          : [`${skipped} of ${saved.steps.length} steps were not possible, so this is not the saved run; search again`],
+      checks: [{ name: `the guarantees of the world ${saved.world}`, unit: 'state', applied: steps.length + 1 }],
+      models: ['the same as in its search'],
+    };
+  };
+  const modules = userModulesOf(saved.code, saved.world === 'actors' ? [saved.setup as ActorStory] : []);
+  return runWithWatchdog(modules, replay, { exitCode: OUTCOME_EXIT_CODES.mistake });
+}
+
+async function replayConsensusCase(path: string): Promise<ReplayEvidence> {
+  const { violations, applied, models } = await runConsensusCase(await readConsensusCaseFile(path));
+  return {
+    findings: violations.map(({ kind, message }) => ({ cause: kind, message: `${kind}: ${message}` })),
+    checks: listRunChecks([applied]),
+    models,
+  };
+}
+
+async function replayOnNodes(
+  path: string,
+  file: Record<string, unknown>,
+  { flags, signal }: { flags: ParsedFlags; signal: AbortSignal },
+): Promise<LabVerdict> {
+  const run = 'target' in file ? readSavedRun(path, file) : undefined;
+  const { setup, steps } = run === undefined ? await readSavedSimulationCase(path) : { ...run, steps: undefined };
+  const target = readChoiceFlag(flags, 'target', run?.target ?? 'simulator', NODE_TARGETS);
+  const isExact = target === 'simulator' && run?.target === target;
+  const values = { ...(run && { seed: `${run.seed}` }), ...(isExact && { seeds: '1' }), ...flags.values };
+  const play = createStoryRunner({ target, flags: { ...flags, values }, signal });
+  const doubts = isExact
+    ? []
+    : ['the finding did not show, but these nodes cannot be made to take its order of steps; more --seeds may meet it'];
+  return play(storyForNodes(setup as ActorStory, target, steps as ActorStep[] | undefined), doubts);
+}
+
+function readSavedRun(path: string, file: Record<string, unknown>): SavedStoryRun {
+  try {
+    const fields = {
+      target: enumValidator(NODE_TARGETS),
+      seed: wholeNumberValidator,
+      setup: ACTORS_SIM_CASE_SCHEMA.setup,
+    };
+    return objectValidator(fields)(file, '') as SavedStoryRun;
+  } catch (error) {
+    throw new UsageError(`${path} is damaged: ${errorMessageOf(error)}; run the experiment again`);
+  }
+}

@@ -1,0 +1,83 @@
+/** `kontiki lab run` for a story of Kontiki's own controllers, on each of its targets. */
+import { searchStory } from '#src/lab/exhaustive/exhaustive.ts';
+import { STORY_TARGETS, type StoryTarget } from '#src/lab/story/engines.ts';
+import { readStories } from '#src/lab/story/read.ts';
+import { decideStoryVerdict, type StoryOutcome } from '#src/lab/story/verdict.ts';
+import { verdictOfError } from '#src/lab/verdict/mistakes.ts';
+import { type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
+import type { ActorStory } from '#src/search/actors/story.ts';
+import { graphProgress, usedCpuSeconds, userModulesOf } from '../sim/search.ts';
+import { runWithWatchdog } from '../sim/watchdog.ts';
+import { loadActorsSimWorld } from '../sim/worlds.ts';
+import { type ParsedFlags, readChoiceFlag, readIntegerFlag } from '../usage.ts';
+import { readExperimentFileText, storyFilesBeside } from './file.ts';
+import { replayCommandOf, saveFinding } from './finding-files.ts';
+import { refuseOtherFlags } from './run-flags.ts';
+import { playStorySeeds } from './story-nodes.ts';
+import { reportOfRun, VERDICT_FLAGS, VerdictWriter } from './verdict-writer.ts';
+
+export interface StoryRunRequest {
+  target: StoryTarget;
+  flags: ParsedFlags;
+  signal: AbortSignal;
+}
+
+export async function storyCommand(path: string, flags: ParsedFlags, signal: AbortSignal): Promise<number> {
+  const target = readChoiceFlag(flags, 'target', 'exhaustive', STORY_TARGETS);
+  const stories = readStories(
+    { path, text: readExperimentFileText(path) },
+    { engine: target, files: storyFilesBeside(path) },
+  );
+  const play = createStoryRunner({ target, flags, signal });
+  const writer = await VerdictWriter.open(flags);
+  for (const { story, question } of stories) {
+    if (question !== '') writer.print(`${question}\n`);
+    writer.add(await play(story));
+    if (signal.aborted) break;
+  }
+  return writer.finish({
+    name: stories.length === 1 ? stories[0]!.story.name : path,
+    question: stories[0]!.question,
+    ...reportOfRun(path, flags),
+  });
+}
+
+/** Reads the flags, and returns a function that plays a story. `doubts` are added to those of its runs. Faults: UsageError. */
+export function createStoryRunner({ target, flags, signal }: StoryRunRequest) {
+  const isSample = flags.values['sample'] === true;
+  const taken = {
+    exhaustive: ['seconds', 'sample', ...(isSample ? ['seed'] : [])],
+    simulator: ['seed', 'seeds'],
+    local: ['seed', 'seeds', 'data', 'port'],
+  };
+  refuseOtherFlags(flags, ['target', ...taken[target], ...Object.keys(VERDICT_FLAGS)], `--target ${target}`);
+  const first = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
+  const count = readIntegerFlag(flags, 'seeds', target === 'local' ? 3 : 10, { min: 1, max: 10_000 });
+  const seconds = readIntegerFlag(flags, 'seconds', 60, { min: 1, max: 24 * 3600 });
+  const port = readIntegerFlag(flags, 'port', 0, { min: 0, max: 64_000 });
+  const progress = flags.values['quiet'] === true ? undefined : console.error;
+  const play = (story: ActorStory): Promise<StoryOutcome> => {
+    const save = async (cause: string, content: object): Promise<string> =>
+      replayCommandOf(await saveFinding(flags, [story.name, target, cause], content));
+    if (target !== 'exhaustive')
+      return playStorySeeds(story, { target, flags, port, signal, seeds: { first, count }, save, progress });
+    const during = graphProgress(isSample ? undefined : progress);
+    const options = { seconds, usedSeconds: usedCpuSeconds, signal, during, save, seed: isSample ? first : undefined };
+    return searchStory(loadActorsSimWorld({}, [story]), story, options);
+  };
+  return async (story: ActorStory, doubts: readonly string[] = []): Promise<LabVerdict> => {
+    const startedMs = performance.now();
+    try {
+      const outcome = await runWithWatchdog(userModulesOf({}, [story]), () => play(story), {
+        exitCode: OUTCOME_EXIT_CODES.mistake,
+      });
+      return decideStoryVerdict(
+        story,
+        { ...outcome, doubts: [...(outcome.doubts ?? []), ...doubts] },
+        performance.now() - startedMs,
+      );
+    } catch (error) {
+      return verdictOfError(story.name, error);
+    }
+  };
+}

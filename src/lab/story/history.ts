@@ -1,0 +1,180 @@
+/**
+ * Judges a run of whole nodes by the same checks as the exhaustive search. It walks through the recorded changes in the
+ * order of their revisions, so each state that it judges is one that the store has had. Pure.
+ */
+import { COMPLETION_INDEX_KEY } from '#actors/job/pods.ts';
+import { controllerOf, isConditionTrue, type KubeObject } from '#src/api/object.ts';
+import type { Job } from '#src/api/objects/jobs.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { OUT_OF_SERVICE_TAINT } from '#src/api/well-known.ts';
+import type { StoryChecks } from '#src/search/actors/checks.ts';
+import { isServingPod, listNewlyRolledOut, type StoryView } from '#src/search/actors/guarantees.ts';
+import { FIRST_STORY_FACTS, type StoryFacts } from '#src/search/actors/history.ts';
+import { LANE_KINDS } from '#src/search/actors/objects.ts';
+import type { ActorFaultCounts, ActorStory } from '#src/search/actors/story.ts';
+import type { StoryAnswer } from '#src/search/actors/tally.ts';
+import { isSameObject, manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
+import type { RecordedChange } from './recorder.ts';
+
+/** Something that the run did after it had seen `revision`. Its effects have later revisions. */
+export interface StoryMark {
+  readonly revision: number;
+  readonly what: 'rest' | 'step' | keyof ActorFaultCounts;
+  readonly text: string;
+  /** The number of Pods that it takes away. */
+  readonly disturbs?: number;
+  /** The node that it switches off, and the earliest time of that node's last heartbeat. */
+  readonly lost?: { node: string; silentSinceMs: number };
+}
+
+export type StoryHistoryEntry = RecordedChange | StoryMark;
+
+/** Returns the marks, and the changes of the story's own objects, in order. */
+export function orderHistory(
+  story: ActorStory,
+  changes: readonly RecordedChange[],
+  marks: readonly StoryMark[],
+): StoryHistoryEntry[] {
+  const manifests = manifestsOfStory(story);
+  const namespaces = new Set(manifests.map(({ metadata }) => metadata?.namespace ?? 'default'));
+  const isOwn = ({ object }: RecordedChange): boolean => {
+    const { kind = '', metadata: { name = '', namespace = '' } = {} } = object;
+    if (kind === 'Node') return story.pods === 'real' || name.startsWith('node-');
+    if (manifests.some((one) => isSameObject(one, object))) return true;
+    return (LANE_KINDS as string[]).includes(kind) && namespaces.has(namespace) && name !== 'kubernetes';
+  };
+  return [...changes.filter(isOwn), ...marks].sort((a, b) => a.revision - b.revision);
+}
+
+const keyOf = (object: KubeObject): string => `${object.metadata?.namespace}/${titleOfObject(object)}`;
+
+/** The store at one point of a history, with what the guarantees need to know of its past. */
+export class StoryWalk {
+  facts: StoryFacts = FIRST_STORY_FACTS;
+  readonly objects = new Map<string, KubeObject>();
+  readonly #story: ActorStory;
+  readonly #asked = new Map<string, (KubeObject | undefined)[]>();
+  #isEstablished = false;
+
+  constructor(story: ActorStory) {
+    this.#story = story;
+  }
+
+  pass(entry: StoryHistoryEntry): void {
+    if ('what' in entry) return this.#passMark(entry);
+    const key = keyOf(entry.object);
+    const before = this.objects.get(key);
+    const after = entry.type === 'DELETED' ? undefined : entry.object;
+    if (after === undefined) this.objects.delete(key);
+    else this.objects.set(key, after);
+    if (entry.object.kind === 'Pod') this.#passPod(before as Pod | undefined, after as Pod | undefined);
+    else if (before?.metadata?.generation !== after?.metadata?.generation)
+      this.#asked.getOrInsert(key, []).push(after?.metadata?.deletionTimestamp === undefined ? after : undefined);
+  }
+
+  /** Faults: LAB_INVARIANT. */
+  ask(checks: StoryChecks, { isQuiet }: { isQuiet: boolean }): StoryAnswer[] {
+    const view = this.#view(isQuiet);
+    const own = this.#isEstablished ? checks.askInvariants(view, () => [...this.objects.values()]) : [];
+    return [...checks.askGuarantees(view), ...own];
+  }
+
+  #view(isQuiet: boolean): StoryView {
+    const story = this.#story;
+    const byKind = Map.groupBy(this.objects.values(), ({ kind }) => kind);
+    const isEdited = (node: KubeObject): boolean =>
+      story.steps
+        .slice(0, this.facts.told)
+        .some((step) => step.do === 'patch' && ['Node', titleOfObject(node)].includes(step.target));
+    return {
+      story,
+      isQuiet,
+      facts: this.facts,
+      all: <T>(kind: string) => (byKind.get(kind) ?? []) as T[],
+      asked: <T extends KubeObject>(object: T) =>
+        (object.kind === 'Node'
+          ? [object, ...(isEdited(object) ? [object] : [])]
+          : (this.#asked.get(keyOf(object)) ?? [object])) as T[],
+      // Here the workloads of `setup` count as rolled out like any others: when they are seen to be.
+      isEstablished: () => false,
+    };
+  }
+
+  #passMark({ what, disturbs = 0, lost }: StoryMark): void {
+    const { told, faults, disturbed, lostNodes, rolledOut } = this.facts;
+    this.#isEstablished = true;
+    this.#note({
+      disturbed: disturbed + disturbs,
+      rolledOut: [...rolledOut, ...listNewlyRolledOut(this.#view(false))],
+      ...(lost && { lostNodes: { [lost.node]: lost.silentSinceMs, ...lostNodes } }),
+    });
+    if (what === 'step') this.#note({ told: told + 1 });
+    else if (what !== 'rest') this.#note({ faults: { ...faults, [what]: faults[what] + 1 } });
+  }
+
+  #passPod(before: Pod | undefined, after: Pod | undefined): void {
+    if (before === undefined) return;
+    const { disturbed, lostNodes, abandoned } = this.facts;
+    const { metadata, spec, status } = after ?? before;
+    const nodeName = spec?.nodeName ?? '';
+    const isDeleted = after === undefined || metadata.deletionTimestamp !== undefined;
+    const isTakenAway = isDeleted
+      ? nodeName in lostNodes || isConditionTrue(status?.conditions, 'DisruptionTarget')
+      : spec?.restartPolicy === 'Always';
+    if (isServingPod(before) && (isDeleted || !isServingPod(after)) && isTakenAway)
+      this.#note({ disturbed: disturbed + 1 });
+    if (after?.status?.phase === 'Succeeded' && before.status?.phase !== 'Succeeded') this.#passSuccess(after);
+    const node = this.objects.get(keyOf({ kind: 'Node', metadata: { name: nodeName } })) as Node | undefined;
+    const isVouchedOff =
+      node === undefined || node.spec?.taints?.some(({ key }) => key === OUT_OF_SERVICE_TAINT) === true;
+    if (after === undefined && !isVouchedOff && status?.containerStatuses?.[0]?.state?.running !== undefined)
+      this.#note({ abandoned: [...abandoned, `${metadata.namespace}/${metadata.name}`] });
+  }
+
+  #passSuccess(pod: Pod): void {
+    const { kind, name = '', uid = '' } = controllerOf(pod) ?? {};
+    if (kind !== 'Job') return;
+    const { completions } = this.facts;
+    const index = pod.metadata.annotations?.[COMPLETION_INDEX_KEY] ?? '';
+    this.#note({ completions: { ...completions, [uid]: [...(completions[uid] ?? []), index] } });
+    // A Job may or may not count a Pod that succeeds while it is being deleted. The guarantee allows both after an edit.
+    const asked = this.#asked.get(keyOf({ kind, metadata: { ...pod.metadata, name } }));
+    if (pod.metadata.deletionTimestamp !== undefined) asked?.push(asked.at(-1));
+  }
+
+  #note(changed: Partial<StoryFacts>): void {
+    this.facts = { ...this.facts, ...changed };
+  }
+}
+
+/** Tells the steps, the faults and each change in the number of Pods. */
+export function tellHistory(story: ActorStory, history: readonly StoryHistoryEntry[]): string[] {
+  const walk = new StoryWalk(story);
+  let told = '';
+  const lines = history.map((entry) => {
+    walk.pass(entry);
+    const pods = [...walk.objects.values()].filter(
+      ({ kind, metadata }) => kind === 'Pod' && !metadata?.deletionTimestamp,
+    ) as Pod[];
+    const before = told;
+    told = `[${pods.length} ${pods.length === 1 ? 'Pod' : 'Pods'}, ${pods.filter(isServingPod).length} ready]`;
+    if ('what' in entry) return `${entry.text} ${told}`;
+    const verb =
+      entry.type === 'ADDED'
+        ? 'is created'
+        : entry.type === 'DELETED' || entry.object.metadata?.deletionTimestamp
+          ? 'is deleted'
+          : 'changes';
+    return told !== before || entry === history.at(-1) ? `${titleOfObject(entry.object)} ${verb} ${told}` : '';
+  });
+  return lines
+    .slice(
+      Math.max(
+        0,
+        history.findIndex((entry) => 'what' in entry),
+      ),
+    )
+    .filter((line) => line !== '')
+    .map((line, at) => `${String(at + 1).padStart(4)}. ${line}`);
+}

@@ -1,0 +1,285 @@
+/**
+ * Plays a story once on whole nodes, simulated or real. The seed chooses the moments of steps and faults, counted in
+ * changes of the store and not in time, so that they fall into the controllers' work on a cluster of any speed.
+ * Read next: history.ts (the checks), simulated-nodes.ts and real-nodes.ts (the two clusters).
+ */
+import type { Pod } from '#src/api/objects/core-v1.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
+import type { TestbedClock } from '#src/lab/controllers/stage.ts';
+import type { LabFinding } from '#src/lab/verdict/verdict.ts';
+import { type StoryChecks, WAITS } from '#src/search/actors/checks.ts';
+import { isServingPod } from '#src/search/actors/guarantees.ts';
+import { LANE_RESOURCES } from '#src/search/actors/objects.ts';
+import {
+  ACTOR_FAULT_NAMES,
+  type ActorFaultCounts,
+  type ActorStory,
+  describeUserStep,
+  storyNodeName,
+} from '#src/search/actors/story.ts';
+import type { StoryAnswer, StoryTally } from '#src/search/actors/tally.ts';
+import { broken, HOLDS } from '#src/sim/check.ts';
+import { FaultInjector } from '#src/sim/fault-injector.ts';
+import type { FaultTarget } from '#src/sim/fault-target.ts';
+import { createPrng, type Prng } from '#src/sim/random.ts';
+import { type StoryStep, titleOfObject, titleOfStep } from '#src/sim/story/steps.ts';
+import { orderHistory, type StoryMark, StoryWalk, tellHistory } from './history.ts';
+import type { ObservedCluster } from './observed.ts';
+import { StoryPlayer } from './player.ts';
+import { type StoryApi, StoryRecorder } from './recorder.ts';
+
+const POLL_MS = 5;
+const QUIET_MS = 2000;
+/** What is still wrong after so much silence stays wrong, unless the objects name a longer time. A back-off begins at 10 s. */
+const PATIENCE_MS = 45_000;
+const BUSY_MS_MAX = 300_000;
+/** A rollout of two Pods makes about twice as many changes. */
+const CHANGES_BEFORE_MAX = 20;
+/** A node renews its Lease every 10 s, and the times in objects are rounded down. */
+const HEARTBEAT_AGE_MS_MAX = 15_000;
+
+export interface StoryNodes {
+  readonly api: StoryApi;
+  readonly time: TestbedClock;
+  readonly faults: FaultTarget;
+  /** Makes the nodes ready for Pods. `failed` gets the errors of work in the background. */
+  prepare(cluster: ObservedCluster, failed: (error: unknown) => void): Promise<StoryMachines>;
+}
+
+export interface StoryMachines {
+  readonly models: readonly string[];
+  loseNode(name: string): void;
+  crashContainer(pod: Pod): void;
+}
+
+export interface StoryRunSetup {
+  readonly story: ActorStory;
+  readonly seed: number;
+  readonly checks: StoryChecks;
+  readonly tally: StoryTally;
+}
+
+/** Returns the first finding of each cause. Faults: LAB_STORY and LAB_INVARIANT for a mistake, LAB_CLUSTER for an accident. */
+export async function playStoryOnNodes(nodes: StoryNodes, setup: StoryRunSetup): Promise<LabFinding[]> {
+  const failure = Promise.withResolvers<never>();
+  const recorder = new StoryRecorder(nodes.api, nodes.time, failure.reject);
+  const injector = new FaultInjector(nodes.faults);
+  const play = async (): Promise<LabFinding[]> => {
+    for (const [kind, { group, version }] of Object.entries(LANE_RESOURCES))
+      await recorder.follow(kind, group === '' ? version : `${group}/${version}`);
+    const machines = await nodes.prepare(recorder.cluster, failure.reject);
+    for (const name of machines.models) setup.tally.models.add(name);
+    return await new NodesRun(setup, { recorder, machines, injector }).play();
+  };
+  try {
+    return await Promise.race([failure.promise, play()]);
+  } finally {
+    injector.heal();
+    recorder.stop();
+  }
+}
+
+class NodesRun {
+  readonly #recorder: StoryRecorder;
+  readonly #machines: StoryMachines;
+  readonly #setup: StoryRunSetup;
+  readonly #injector: FaultInjector;
+  readonly #player: StoryPlayer;
+  readonly #marks: StoryMark[] = [];
+  #wait: StoryAnswer | undefined;
+  #stepsBegun = 0;
+
+  constructor(
+    setup: StoryRunSetup,
+    { recorder, machines, injector }: { recorder: StoryRecorder; machines: StoryMachines; injector: FaultInjector },
+  ) {
+    this.#injector = injector;
+    this.#recorder = recorder;
+    this.#machines = machines;
+    this.#setup = setup;
+    this.#player = new StoryPlayer(recorder.cluster, {
+      discovery: recorder.discovery,
+      follow: (kind, apiVersion) => recorder.follow(kind, apiVersion),
+      patienceMs: () => this.#patienceMs(),
+      loseNode: (name) => machines.loseNode(name),
+    });
+  }
+
+  async play(): Promise<LabFinding[]> {
+    const { story, seed } = this.#setup;
+    await this.#player.createNamespacesOf(story);
+    await this.#player.take({ do: 'apply', objects: story.setup }, 'setup');
+    await this.#rest();
+    await Promise.all([
+      this.#takeSteps(createPrng(seed, 'story/steps')),
+      this.#injectFaults(createPrng(seed, 'story/faults')),
+    ]);
+    await this.#rest();
+    return this.#judge();
+  }
+
+  async #takeSteps(prng: Prng): Promise<void> {
+    const { story, seed } = this.#setup;
+    for (const [at, step] of story.steps.entries()) {
+      // Seed 1 is the patient user, so that every guarantee gets a run in which it can apply.
+      if (at > 0 && step.do !== 'wait')
+        await (seed === 1 || prng.chance(0.25) ? this.#rest() : this.#afterChanges(prng));
+      this.#stepsBegun += 1;
+      await this.#takeStep(step, `step ${at + 1} (${titleOfStep(step)})`);
+      if (this.#wait?.answer.is === 'broken') break;
+    }
+    this.#stepsBegun = Infinity;
+  }
+
+  async #takeStep(step: StoryStep, place: string): Promise<void> {
+    const mark = { what: 'step', text: `the user ${describeUserStep(step)}` } as const;
+    if (step.do === 'wait') {
+      await this.#player.selectorOf(step);
+      const answer = await this.#player.take(step, place).then(
+        () => HOLDS,
+        (error: unknown) => (isFault(error, 'LAB_STORY') ? broken(error.message) : Promise.reject(error as Error)),
+      );
+      this.#wait = { rule: WAITS, answer };
+      return answer === HOLDS ? this.#mark(mark) : undefined;
+    }
+    const select = 'target' in step ? await this.#player.selectorOf(step) : undefined;
+    // A controller may still have to create the object.
+    if (select !== undefined) await this.#until(() => select().length > 0, this.#patienceMs());
+    const disturbs = select?.().filter(({ kind }) => kind === 'Pod').length ?? 0;
+    this.#mark({ ...mark, disturbs, ...(step.do === 'lose' && this.#lossOf(step.target.split('/')[1]!)) });
+    await this.#player.take(step, place);
+  }
+
+  async #injectFaults(prng: Prng): Promise<void> {
+    const { faults, steps } = this.#setup.story;
+    const planned = ACTOR_FAULT_NAMES.flatMap((name) =>
+      Array.from({ length: faults[name] }, () => ({ name, afterStep: prng.below(Math.max(1, steps.length)) })),
+    );
+    for (const { name, afterStep } of planned.sort((a, b) => a.afterStep - b.afterStep)) {
+      while (this.#stepsBegun <= afterStep) await this.#recorder.cluster.time.sleep(POLL_MS);
+      await this.#afterChanges(prng);
+      await this.#inject(name, prng);
+    }
+  }
+
+  /** A fault without a victim leaves no mark. If that is so in all runs, the story is not judged. */
+  async #inject(what: keyof ActorFaultCounts, prng: Prng): Promise<void> {
+    const { story } = this.#setup;
+    const { cluster } = this.#recorder;
+    const pick = <T>(all: readonly T[]): T | undefined => all[prng.below(Math.max(1, all.length))];
+    const isLost = (node: string | undefined): boolean =>
+      this.#marks.some(({ lost }) => lost !== undefined && lost.node === node);
+    if (what === 'leaderChanges') {
+      const { revision } = cluster;
+      const fault = this.#injector.inject({ kind: 'kill', victims: ['leader'], lastsMs: 1000, awaitsSuccessor: true });
+      await this.#until(() => fault.isOver, BUSY_MS_MAX);
+      if (!fault.isOver) throw new Fault('LAB_CLUSTER', 'the killed leader has got no successor', 'later');
+      if (fault.effect === 'acted') this.#marks.push({ revision, what, text: 'the leader is killed' });
+    } else if (what === 'lostNodes') {
+      const kept = Array.from({ length: story.nodes }, (_, at) => storyNodeName(at)).filter(
+        (name) => !isLost(name) && !story.steps.some((step) => step.do === 'lose' && step.target === `Node/${name}`),
+      );
+      if (kept.length < 2) return;
+      const node = pick(kept)!;
+      this.#mark({ what, text: `Node/${node} is lost`, ...this.#lossOf(node) });
+      this.#machines.loseNode(node);
+    } else {
+      const victims = (): Pod[] =>
+        ([...cluster.objects.values()].filter(({ kind }) => kind === 'Pod') as Pod[]).filter(
+          (pod) => isServingPod(pod) && !isLost(pod.spec?.nodeName),
+        );
+      await this.#until(() => victims().length > 0, PATIENCE_MS);
+      const pod = pick(victims());
+      if (pod === undefined) return;
+      const { namespace, name, uid } = pod.metadata;
+      this.#mark({
+        what,
+        text: `${titleOfObject(pod)} ${what === 'crashes' ? 'crashes' : 'is lost'}`,
+        disturbs: what === 'crashes' ? 0 : 1,
+      });
+      if (what === 'crashes') this.#machines.crashContainer(pod);
+      else await cluster.send('DELETE', `/api/v1/namespaces/${namespace}/pods/${name}`, { preconditions: { uid } });
+    }
+  }
+
+  #lossOf(node: string): Pick<StoryMark, 'lost'> {
+    return { lost: { node, silentSinceMs: this.#recorder.cluster.time.nowMs() - HEARTBEAT_AGE_MS_MAX } };
+  }
+
+  #mark(mark: Omit<StoryMark, 'revision'>): void {
+    this.#marks.push({ revision: this.#recorder.cluster.revision, ...mark });
+    this.#recorder.cluster.touch();
+  }
+
+  #afterChanges(prng: Prng): Promise<void> {
+    const { changes } = this.#recorder;
+    const wanted = changes.length + prng.below(CHANGES_BEFORE_MAX);
+    return this.#until(() => changes.length >= wanted, QUIET_MS);
+  }
+
+  async #until(isTrue: () => boolean, limitMs: number): Promise<void> {
+    const { time } = this.#recorder.cluster;
+    for (const endMs = time.nowMs() + limitMs; !isTrue() && time.nowMs() < endMs;) await time.sleep(POLL_MS);
+  }
+
+  /** Waits until nothing changes, and either every check holds or no timer is left that could mend it. */
+  async #rest(): Promise<void> {
+    const { story, checks } = this.#setup;
+    const { cluster } = this.#recorder;
+    const beganMs = cluster.time.nowMs();
+    while (cluster.time.nowMs() < beganMs + BUSY_MS_MAX + 2 * this.#patienceMs()) {
+      if (!(await cluster.quiet(QUIET_MS, QUIET_MS))) continue;
+      const { changedAtMs } = cluster;
+      const walk = new StoryWalk(story);
+      for (const entry of this.#history()) walk.pass(entry);
+      const holds = walk.ask(checks, { isQuiet: true }).every(({ answer }) => answer.is !== 'broken');
+      if (!holds && cluster.time.nowMs() < changedAtMs + this.#patienceMs()) continue;
+      if ((await this.#recorder.isCaughtUp()) && cluster.changedAtMs === changedAtMs)
+        return this.#mark({ what: 'rest', text: 'all is at rest' });
+    }
+    throw new Fault(
+      'LAB_CLUSTER',
+      `the cluster does not come to rest: ${titleOfObject({ ...cluster.lastChanged })} keeps changing`,
+      'later',
+    );
+  }
+
+  #patienceMs(): number {
+    const timers = ['minReady', 'initialDelay', 'period'];
+    if (this.#setup.story.pods === 'real') timers.push('terminationGracePeriod');
+    if (this.#setup.story.neverReady.length > 0) timers.push('progressDeadline');
+    if (this.#marks.some(({ lost }) => lost !== undefined)) timers.push('toleration');
+    const text = JSON.stringify([...this.#recorder.cluster.objects.values()]);
+    const seconds = text
+      .matchAll(new RegExp(`"(?:${timers.join('|')})Seconds":(\\d+)`, 'g'))
+      .map(([, value]) => Number(value));
+    const failures = this.#marks.filter(({ what }) => what === 'crashes' || what === 'lostPods').length;
+    return PATIENCE_MS + Math.min(2 ** failures, 36) * 10_000 + 1000 * Math.max(0, ...seconds);
+  }
+
+  #history() {
+    return orderHistory(this.#setup.story, this.#recorder.changes, this.#marks);
+  }
+
+  #judge(): LabFinding[] {
+    const { story, checks, tally } = this.#setup;
+    const history = this.#history();
+    const walk = new StoryWalk(story);
+    const findings = new Map<string, LabFinding>();
+    for (const [at, entry] of history.entries()) {
+      walk.pass(entry);
+      const isLast = at === history.length - 1;
+      const answers = walk.ask(checks, { isQuiet: 'what' in entry && entry.what === 'rest' });
+      const judgement = tally.judge([...answers, ...(isLast && this.#wait ? [this.#wait] : [])]);
+      tally.count(judgement, walk.facts);
+      for (const { rule, cause = rule, message } of judgement.violations)
+        if (!findings.has(cause))
+          findings.set(cause, {
+            cause,
+            message: `${rule}: ${message}`,
+            lines: tellHistory(story, history.slice(0, at + 1)),
+          });
+    }
+    return [...findings.values()];
+  }
+}

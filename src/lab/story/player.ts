@@ -1,0 +1,176 @@
+/** Takes the steps of a story through the API of a cluster, simulated or real. */
+import type { KubeObject } from '#src/api/object.ts';
+import { computeApplyPatch } from '#src/api/patch/apply-patch.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
+import {
+  CASCADES,
+  containsFields,
+  patchOfStep,
+  type StepOf,
+  type StepTarget,
+  type StoryStep,
+  whatWaitLacks,
+  manifestsOfStory,
+} from '#src/sim/story/steps.ts';
+import { discoveredObjectPath, type ResourceDiscovery } from './discovery.ts';
+import { serverSideApplyRequest, STRICT_VALIDATION_QUERY } from './manifests.ts';
+import type { ObservedCluster } from './observed.ts';
+import type { ObservedObject } from './pretended-nodes.ts';
+
+const POLL_MS = 100;
+const WAIT_MS = 60_000;
+const ADVANCING_MS_MAX = 3_600_000;
+const QUERY = `fieldManager=story&${STRICT_VALIDATION_QUERY}`;
+const CONTENT_TYPES = {
+  merge: 'application/merge-patch+json',
+  strategic: 'application/strategic-merge-patch+json',
+  json: 'application/json-patch+json',
+};
+
+export interface StoryPlayerParts {
+  discovery: ResourceDiscovery;
+  /** Called before a kind is used, for a cluster that does not watch all kinds. */
+  follow?: (kind: string, apiVersion?: string) => Promise<void>;
+  /** Returns the time of a `wait` without `timeout`, from the last change of any object. */
+  patienceMs?: () => number;
+  /** The engines that take the steps `lose` and `pods` have these. */
+  loseNode?: (name: string) => void;
+  setPodState?: (uid: string, state: string) => void;
+}
+
+export class StoryPlayer {
+  readonly #cluster: ObservedCluster;
+  readonly #parts: StoryPlayerParts;
+  /** By an object's path: its last manifest, and the versions that steps have found. */
+  readonly #applied = new Map<string, KubeObject>();
+  readonly #versions = new Map<string, KubeObject[]>();
+
+  constructor(cluster: ObservedCluster, parts: StoryPlayerParts) {
+    this.#cluster = cluster;
+    this.#parts = parts;
+  }
+
+  /** Faults: LAB_STORY, whose message begins with `place`. */
+  async take(step: StoryStep, place: string): Promise<void> {
+    try {
+      await this.#take(step);
+    } catch (error) {
+      throw isFault(error, 'LAB_STORY') ? new Fault('LAB_STORY', `${place}: ${error.message}`, 'never') : error;
+    }
+  }
+
+  /** Creates the namespaces that the manifests are in, as the exhaustive search does. */
+  async createNamespacesOf(story: Parameters<typeof manifestsOfStory>[0]): Promise<void> {
+    // If this is refused, so is the first object in it, with the reason.
+    for (const name of new Set(manifestsOfStory(story).flatMap(({ metadata }) => metadata?.namespace ?? [])))
+      await this.#cluster.send('POST', '/api/v1/namespaces', { metadata: { name } });
+  }
+
+  async #take(step: StoryStep): Promise<void> {
+    switch (step.do) {
+      case 'apply':
+        for (const object of step.objects) await this.#apply(object, step);
+        return;
+      case 'delete':
+        for (const path of await this.#paths(step))
+          await this.#ask('DELETE', path, { propagationPolicy: CASCADES[step.cascade ?? 'background'] });
+        return;
+      case 'lose':
+        return this.#parts.loseNode!(step.target.split('/')[1]!);
+      case 'pods':
+        for (const pod of await this.#require(step)) this.#parts.setPodState!(pod.metadata.uid, step.state);
+        return;
+      case 'wait':
+        return this.#wait(step);
+      case 'sleep':
+        return this.#cluster.time.sleep(step.ms);
+      default:
+        for (const path of await this.#paths(step)) await this.#patch(path, step);
+    }
+  }
+
+  async #apply(object: KubeObject, { isServerSide }: StepOf<'apply'>): Promise<void> {
+    await this.#parts.follow?.(object.kind ?? '', object.apiVersion);
+    const resource = await this.#parts.discovery.find(this.#cluster, object.kind ?? '', object.apiVersion);
+    const path = discoveredObjectPath(resource, object.metadata?.namespace ?? 'default', object.metadata?.name ?? '');
+    const { type, body } = computeApplyPatch(this.#applied.get(path), object);
+    this.#applied.set(path, object);
+    if (isServerSide)
+      return this.#remember(path, await this.#ask(...serverSideApplyRequest(object, resource, 'story')));
+    const patch = () => this.#cluster.send('PATCH', `${path}?${QUERY}`, body, CONTENT_TYPES[type]);
+    let answer = await patch();
+    if (answer.code === 404)
+      answer = await this.#cluster.send('POST', `${path.slice(0, path.lastIndexOf('/'))}?${QUERY}`, object);
+    // A controller has created it meanwhile, or a first attempt whose answer was lost.
+    if (answer.code === 409) answer = await patch();
+    this.#remember(path, objectOf(answer));
+  }
+
+  async #patch(path: string, step: StepOf<'patch' | 'scale' | 'image' | 'undo'>): Promise<void> {
+    if (step.do === 'image' || step.do === 'undo') this.#remember(path, await this.#ask('GET', path));
+    const { type, body } = patchOfStep(step, this.#versions.get(path) ?? []);
+    const subresource = step.do === 'scale' ? 'scale' : step.do === 'patch' ? step.subresource : undefined;
+    const whole = subresource === undefined ? path : `${path}/${subresource}`;
+    this.#remember(path, await this.#ask('PATCH', `${whole}?${STRICT_VALIDATION_QUERY}`, body, CONTENT_TYPES[type]));
+  }
+
+  #remember(path: string, version: KubeObject): void {
+    this.#versions.getOrInsert(path, []).push(version);
+  }
+
+  async #wait(step: StepOf<'wait'>): Promise<void> {
+    const { time, listeners } = this.#cluster;
+    const patienceMs = step.timeoutMs === undefined ? this.#parts.patienceMs?.() : undefined;
+    const { timeoutMs = patienceMs ?? WAIT_MS } = step;
+    const beganMs = time.nowMs();
+    const sinceMs = (): number =>
+      patienceMs === undefined
+        ? beganMs
+        : Math.min(Math.max(beganMs, this.#cluster.changedAtMs), beganMs + ADVANCING_MS_MAX);
+    const select = await this.selectorOf(step);
+    let lack = whatWaitLacks(step, select());
+    // It looks at each change, because a state may last for less than a poll.
+    const look = (): void => void (lack &&= whatWaitLacks(step, select()));
+    listeners.add(look);
+    for (; time.nowMs() <= sinceMs() + timeoutMs; await time.sleep(POLL_MS)) if (lack === undefined) break;
+    listeners.delete(look);
+    if (lack !== undefined) throw new Fault('LAB_STORY', `${lack} after ${timeoutMs / 1000}s`, 'never');
+  }
+
+  /** Returns a function that lists the objects which a step means at that moment. Faults: LAB_STORY. */
+  async selectorOf({ target, namespace = 'default', selector = {} }: StepTarget): Promise<() => ObservedObject[]> {
+    const [kind = '', name] = target.split('/');
+    await this.#parts.follow?.(kind);
+    const resource = await this.#parts.discovery.find(this.#cluster, kind);
+    return () =>
+      [...this.#cluster.objects.values()].filter(
+        (object) =>
+          object.kind === resource.kind &&
+          (!resource.namespaced || object.metadata.namespace === namespace) &&
+          (name === undefined || object.metadata.name === name) &&
+          containsFields(object.metadata.labels ?? {}, selector),
+      );
+  }
+
+  async #require(step: StepTarget): Promise<ObservedObject[]> {
+    const objects = (await this.selectorOf(step))();
+    if (objects.length > 0) return objects;
+    throw new Fault('LAB_STORY', `no ${step.target} matches in the namespace ${step.namespace ?? 'default'}`, 'never');
+  }
+
+  async #paths(step: StepTarget): Promise<string[]> {
+    const [kind = '', name] = step.target.split('/');
+    const resource = await this.#parts.discovery.find(this.#cluster, kind);
+    const names = name === undefined ? (await this.#require(step)).map(({ metadata }) => metadata.name) : [name];
+    return names.map((one) => discoveredObjectPath(resource, step.namespace ?? 'default', one));
+  }
+
+  async #ask(...request: Parameters<ObservedCluster['send']>): Promise<KubeObject> {
+    return objectOf(await this.#cluster.send(...request));
+  }
+}
+
+function objectOf({ code, body }: { code: number; body: unknown }): KubeObject {
+  if (code < 300) return body as KubeObject;
+  throw new Fault('LAB_STORY', `the API answers ${code}: ${(body as { message?: string }).message}`, 'never');
+}

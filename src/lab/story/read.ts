@@ -1,0 +1,140 @@
+/**
+ * The one reader of files with `setup`, `story`, `faults` and `invariants` (docs/experiments.md). It reads for one engine,
+ * and refuses each line that this engine would ignore.
+ * Read next: engines.ts, read-steps.ts; ../exhaustive/exhaustive.ts, on-nodes.ts and ../controllers/ (the engines).
+ */
+import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';
+import { type YamlField, YamlSource } from '#src/lab/fields.ts';
+import { readAcceptedCauses } from '#src/lab/verdict/accept.ts';
+import { type ActorFaultCounts, type ActorStory, storyNodeName } from '#src/search/actors/story.ts';
+import { manifestsOfStory } from '#src/sim/story/steps.ts';
+import {
+  namesOfAnyEngine,
+  STORY_FAULT_COUNTERS,
+  type StoryEngine,
+  type StoryFieldName,
+  type StoryTarget,
+  whyEngineRefuses,
+} from './engines.ts';
+import { presentFaultName, withBoundsBelowExhaustive, withNamespacesOfManifests } from './former-forms.ts';
+import { readFilePath, readManifests, type StoryFiles, type StoryReading } from './read-manifests.ts';
+import { readSteps } from './read-steps.ts';
+
+type StoryFields = Record<StoryFieldName, YamlField>;
+
+/** Reads what every story has. `top` has all its fields, for those that belong to one engine. */
+export function readStoryBase(source: YamlSource, reading: StoryReading, nameSuffix = '') {
+  const { engine, files } = reading;
+  const top = withBoundsBelowExhaustive(source.root, engine).fields(namesOfAnyEngine('fields') as StoryFieldName[]);
+  for (const [name, field] of Object.entries(top)) {
+    const refusal = field.isGiven ? whyEngineRefuses(engine, 'fields', name) : undefined;
+    if (refusal !== undefined) field.refuse(refusal);
+  }
+  return {
+    top,
+    name: top.name.text(source.path.replace(/^.*\/|\.ya?ml$/g, '') + nameSuffix),
+    question: top.question.text(''),
+    setup: readManifests(top.setup, reading),
+    steps: readSteps(top.story, reading),
+    accept: readAcceptedCauses(top.accept),
+    ...(top.invariants.isGiven && { invariants: readFilePath(top.invariants, files) ?? '' }),
+  };
+}
+
+/** Reads `[leader-change]` or `{ leader-change: 2 }`, and returns how often each fault may happen in one run. */
+export function readStoryFaults(field: YamlField, engine: StoryEngine): Map<string, number> {
+  const known = namesOfAnyEngine('faults');
+  const bounds = { min: 0, max: engine === 'controller' ? 1 : 10, whole: true };
+  const faults = new Map<string, number>();
+  let unknown = field;
+  for (const [given, one] of field.isMap
+    ? field.entries()
+    : field.items().map((item) => [item.text(''), item] as const)) {
+    const name = presentFaultName(given);
+    if (!field.isMap && name === given) one.choice(known, name);
+    if (!known.includes(name)) continue;
+    unknown = unknown.without(given);
+    const count = field.isMap ? one.number(1, bounds) : 1;
+    const refusal = whyEngineRefuses(engine, 'faults', name);
+    if (count > 0 && refusal !== undefined) one.refuse(refusal);
+    else if (count > 0) faults.set(name, (faults.get(name) ?? 0) + count);
+  }
+  if (field.isMap) unknown.fields(known);
+  return faults;
+}
+
+/** Reads each document of a file as one story of Kontiki's own controllers. Faults: LAB_FILE. */
+export function readStories(
+  { path, text }: { path: string; text: string },
+  reading: { engine: StoryTarget; files: StoryFiles },
+): { story: ActorStory; question: string }[] {
+  // Each document is preceded by empty lines, so that its mistakes get the numbers of the file's lines.
+  const parts = text.split(/(?<!^%.*\r?\n)^(?=---\s)/m);
+  const all = parts.map(
+    (part, at) => new YamlSource(path, parts.slice(0, at).join('').replaceAll(/[^\n]/g, '') + part),
+  );
+  const sources = all.filter(({ root }) => root.isGiven);
+  return (sources.length > 0 ? sources : all).map((source, at) => {
+    const { top, question, ...base } = readStoryBase(source, reading, sources.length > 1 ? `, story ${at + 1}` : '');
+    const story = {
+      ...base,
+      steps: withNamespacesOfManifests(base.setup, base.steps),
+      ...readConditions(top, reading),
+    };
+    source.end();
+    refuseWhatCannotAct(story, top);
+    source.end();
+    return { story, question };
+  });
+}
+
+function readConditions(
+  top: StoryFields,
+  { engine, files }: StoryReading,
+): Omit<ActorStory, 'name' | 'setup' | 'steps'> {
+  const { lag, maxPods, pods } = top.exhaustive.fields(['lag', 'maxPods', 'pods']);
+  const bounds = {
+    ...(lag.isGiven && { lag: lag.number(0, { min: 0, max: 100, whole: true }) }),
+    ...(maxPods.isGiven && { maxPods: maxPods.number(1, { min: 1, max: 100, whole: true }) }),
+    pods: pods.choice(['instant', 'stepwise'], 'instant'),
+  };
+  const hasRealPods = top.pods.choice(['pretended', 'real'], 'pretended') === 'real';
+  const faults = readStoryFaults(top.faults, engine);
+  const counts = Object.entries(STORY_FAULT_COUNTERS).map(([name, counter]) => [counter, faults.get(name) ?? 0]);
+  const texts = (field: YamlField): string[] => field.items().map((item) => item.text(''));
+  return {
+    ...(engine === 'exhaustive' ? bounds : { pods: hasRealPods ? 'real' : 'stepwise' }),
+    faults: Object.fromEntries(counts) as ActorFaultCounts,
+    nodes: top.nodes.number(2, { min: 1, max: 5, whole: true }),
+    neverReady: texts(top.neverReady),
+    without: top.without.items().map((item) => item.choice(HOST_SAFEGUARD_NAMES, 'fence')),
+    waive: texts(top.waive),
+    require: texts(top.require),
+    ...(top.lifecycle.isGiven && { lifecycle: readFilePath(top.lifecycle, files) ?? '' }),
+  };
+}
+
+function refuseWhatCannotAct(story: ActorStory, top: StoryFields): void {
+  const { setup, steps, faults, neverReady, require = [], waive } = story;
+  if (manifestsOfStory(story).length === 0)
+    top.setup.fail("is missing; it must be a list of manifests, unless 'story' applies some");
+  const written = JSON.stringify([setup, steps]).replaceAll('\\"', '"');
+  for (const image of neverReady.filter(
+    (one) => !written.includes(`"image":"${one}"`) && !written.includes(`"to":"${one}"`),
+  ))
+    top.neverReady.fail(`has '${image}', and no manifest or step has that image; check its spelling`);
+  for (const name of require.filter((one) => waive.includes(one)))
+    top.require.fail(`has '${name}', and so has 'waive'; keep one`);
+  const nodes = Array.from({ length: story.nodes }, (_, at) => `Node/${storyNodeName(at)}`);
+  const lost = new Set(steps.flatMap((step) => (step.do === 'lose' ? step.target : [])));
+  for (const name of [...lost].filter((one) => !nodes.includes(one)))
+    top.story.fail(`loses ${name}; there are ${nodes.join(', ')}`);
+  if (lost.size >= story.nodes) top.story.fail("loses every node; raise 'nodes'");
+  if (
+    story.pods === 'real' &&
+    (top.nodes.isGiven || lost.size + neverReady.length + faults.lostNodes + faults.crashes > 0)
+  )
+    top.pods.fail(
+      "is 'real', so Pods run on the three servers; leave out 'nodes', 'neverReady', 'lose', 'lost-node' and 'container-crash'",
+    );
+}

@@ -1,0 +1,145 @@
+/** Follows a cluster through its API while servers fail, and keeps every change for the checks. */
+import { Fault } from '#src/base/fault.ts';
+import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
+import type { TestbedApiClient, TestbedClock, TestbedWatchEvent } from '#src/lab/controllers/stage.ts';
+import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';
+import { ResourceDiscovery } from './discovery.ts';
+import { ObservedCluster } from './observed.ts';
+import type { ObservedObject } from './pretended-nodes.ts';
+
+const RETRY_MS = 100;
+const ANSWER_MS_MAX = 120_000;
+const CHANGES_MAX = 100_000;
+
+export type StoryApi = Pick<ExperimentApi, 'call' | 'open'>;
+
+export interface RecordedChange extends TestbedWatchEvent {
+  readonly revision: number;
+}
+
+interface ObjectList {
+  metadata: { resourceVersion: string };
+  items: ObservedObject[];
+}
+
+export class StoryRecorder {
+  /** The objects as they are known now. Its requests go to another server until one answers. */
+  readonly cluster: ObservedCluster;
+  readonly discovery = new ResourceDiscovery();
+  /** In the order of arrival. Each kind has its own watch, so only their revisions give the order in the store. */
+  readonly changes: RecordedChange[] = [];
+  readonly #api: StoryApi;
+  readonly #failed: (error: unknown) => void;
+  /** The followed kinds, by the path of their list. */
+  readonly #kinds = new Map<string, string>();
+  readonly #streams = new Set<HttpStreamingResponse>();
+  #turn = 0;
+  #isStopped = false;
+
+  /** `failed` gets the errors of the watches: LAB_CLUSTER. */
+  constructor(api: StoryApi, time: TestbedClock, failed: (error: unknown) => void) {
+    this.#api = api;
+    this.#failed = failed;
+    this.cluster = new ObservedCluster({ time, api: { send: (...request) => this.#send(...request) } });
+  }
+
+  /** Faults: LAB_STORY for an unknown kind, LAB_CLUSTER. */
+  async follow(word: string, apiVersion?: string): Promise<void> {
+    const { base, name, kind } = await this.discovery.find(this.cluster, word, apiVersion);
+    const path = `${base}/${name}`;
+    if (this.#kinds.values().some((one) => one === kind)) return;
+    this.#kinds.set(path, kind);
+    const { metadata, items } = await this.#list(path);
+    for (const item of items)
+      this.#see({ type: 'ADDED', object: { ...item, kind, apiVersion: base.replace(/^\/apis?\//, '') } });
+    this.#watch(path, metadata.resourceVersion).catch(this.#failed);
+  }
+
+  /** True if the watches have delivered all that the store has. A watch that is merely late looks like rest. */
+  async isCaughtUp(): Promise<boolean> {
+    const seen = new Map(
+      this.changes.map(({ type, object }) => [object.metadata?.uid, type === 'DELETED' ? undefined : object]),
+    );
+    for (const [path, kind] of this.#kinds) {
+      const { items } = await this.#list(path);
+      if (items.length !== [...seen.values()].filter((one) => one?.kind === kind).length) return false;
+      if (items.some(({ metadata }) => seen.get(metadata.uid)?.metadata?.resourceVersion !== metadata.resourceVersion))
+        return false;
+    }
+    return true;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.cluster.listeners.clear();
+    for (const stream of this.#streams) stream.cancel();
+  }
+
+  async #send(...request: Parameters<TestbedApiClient['send']>): ReturnType<TestbedApiClient['send']> {
+    const { time } = this.cluster;
+    const [method, path] = request;
+    const endMs = time.nowMs() + ANSWER_MS_MAX;
+    for (let isRepeated = false; time.nowMs() < endMs && !this.#isStopped; isRepeated = true) {
+      const turn = this.#turn;
+      const { status, body } = await this.#api.call(turn, ...request);
+      // The attempt whose answer was lost has deleted it.
+      if (isRepeated && method === 'DELETE' && status === 404) return { code: 200, body };
+      if (status > 0 && status < 500 && status !== 429) return { code: status, body };
+      this.#turn = turn + 1;
+      await time.sleep(RETRY_MS);
+    }
+    throw accident(`no server has answered ${method} ${path} within ${ANSWER_MS_MAX / 1000} s`);
+  }
+
+  async #list(path: string): Promise<ObjectList> {
+    const { code, body } = await this.#send('GET', path);
+    if (code !== 200) throw accident(`the list of ${path} was answered with ${code}`);
+    return body as ObjectList;
+  }
+
+  async #watch(path: string, from: string): Promise<void> {
+    let revision = from;
+    for (let turn = this.#turn; !this.#isStopped; turn += 1) {
+      const query = `?watch=true&allowWatchBookmarks=true&resourceVersion=${revision}`;
+      for await (const line of this.#linesOf(turn, path + query)) {
+        const { type, object } = JSON.parse(line) as {
+          type: TestbedWatchEvent['type'] | 'BOOKMARK' | 'ERROR';
+          object: ObservedObject & { code?: number };
+        };
+        if (type === 'ERROR' && object.code === 410) throw accident(`the watch of ${path} has missed changes`);
+        if (type === 'ERROR') break;
+        revision = object.metadata.resourceVersion ?? revision;
+        if (type !== 'BOOKMARK') this.#see({ type, object: { ...object } });
+      }
+      await this.cluster.time.sleep(RETRY_MS);
+    }
+  }
+
+  /** Ends without an error when the server fails. The next one continues from the same revision. */
+  async *#linesOf(turn: number, path: string): AsyncGenerator<string> {
+    const stream = await this.#api.open(turn, path).catch(() => undefined);
+    if (stream === undefined) return;
+    this.#streams.add(stream);
+    const decoder = new TextDecoder();
+    try {
+      for (let rest = ''; stream.status === 200 && !this.#isStopped;) {
+        const chunk = await stream.read().catch(() => undefined);
+        if (chunk === undefined) return;
+        const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
+        rest = lines.pop() ?? '';
+        yield* lines;
+      }
+    } finally {
+      this.#streams.delete(stream);
+      stream.cancel();
+    }
+  }
+
+  #see(change: TestbedWatchEvent): void {
+    if (this.changes.length >= CHANGES_MAX) throw accident(`the story has made more than ${CHANGES_MAX} changes`);
+    this.changes.push({ ...change, revision: Number(change.object.metadata?.resourceVersion) });
+    this.cluster.see(change);
+  }
+}
+
+const accident = (message: string): Fault => new Fault('LAB_CLUSTER', message, 'later');

@@ -1,0 +1,43 @@
+/** The programs of a story's Pods on simulated nodes. As in the exhaustive search, each does what its Pod expects of it. */
+import type { Pod } from '#src/api/objects/core-v1.ts';
+import type { SimCluster } from '#src/sim/cluster.ts';
+import type { SimNode } from '#src/sim/node.ts';
+import { exitSimContainer } from '#src/sim/runtime-host.ts';
+import type { ObservedCluster } from './observed.ts';
+
+const TURN_MS = 500;
+
+/** Lets init containers and those of Jobs succeed after a moment. Returns the name of this model. */
+export function runStoryContainers(sim: SimCluster, cluster: ObservedCluster, neverReady: readonly string[]): string {
+  const engines = [...sim.nodes, ...sim.agents].map(({ engine }) => engine);
+  for (const engine of engines) {
+    // Any image is taken to suit `runAsNonRoot`.
+    engine.imageUser = '1000';
+    for (const image of neverReady) engine.programs.set(image, { pull: 'fails' });
+  }
+  const seen = new WeakSet<object>();
+  const turn = (): void => {
+    for (const engine of engines)
+      for (const container of engine.containers.values()) {
+        const { state, spec } = container;
+        if (state.state !== 'running' || !isMeantToEnd(cluster.objects.get(state.podUid) as Pod | undefined, spec.name))
+          continue;
+        if (seen.has(container)) exitSimContainer(engine, state.id, 0);
+        seen.add(container);
+      }
+    sim.world.after(TURN_MS, turn);
+  };
+  turn();
+  return 'containers';
+}
+
+function isMeantToEnd(pod: Pod | undefined, container: string): boolean {
+  if (pod?.spec === undefined || pod.metadata.deletionTimestamp !== undefined) return false;
+  const init = pod.spec.initContainers?.find(({ name }) => name === container);
+  return (init ?? pod.spec).restartPolicy !== 'Always';
+}
+
+export function crashSimContainer({ engine }: SimNode, { metadata, spec }: Pod): void {
+  for (const { state, spec: own } of engine.containers.values())
+    if (state.podUid === metadata.uid && own.name === spec?.containers[0]?.name) exitSimContainer(engine, state.id, 1);
+}

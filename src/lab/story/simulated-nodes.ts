@@ -1,0 +1,71 @@
+/** A story's cluster in the simulator: three servers, and an agent with its real kubelet for each of the story's nodes. */
+import { Fault } from '#src/base/fault.ts';
+import { readExperiment } from '#src/lab/read.ts';
+import { ExperimentCluster } from '#src/lab/simulated/nodes/cluster.ts';
+import { createNodeFaultTarget } from '#src/lab/simulated/nodes/faults.ts';
+import type { LabFinding } from '#src/lab/verdict/verdict.ts';
+import { type ActorStory, storyNodeName } from '#src/search/actors/story.ts';
+import { playStoryOnNodes, type StoryNodes, type StoryRunSetup } from './on-nodes.ts';
+import { crashSimContainer, runStoryContainers } from './simulated-containers.ts';
+import { provisionVolumes, taintServers } from './worker-nodes.ts';
+
+const RUN_MS_MAX = 24 * 3_600_000;
+
+interface SimulatedStoryHost {
+  settle: () => Promise<void>;
+  /** The default export of the story's module. */
+  lifecycle?: unknown;
+  signal?: AbortSignal;
+}
+
+/** Faults: those of `playStoryOnNodes`, and LAB_LIFECYCLE. */
+export async function playStoryOnSimulatedNodes(
+  setup: StoryRunSetup,
+  { settle, lifecycle, signal }: SimulatedStoryHost,
+): Promise<LabFinding[]> {
+  const { story, seed } = setup;
+  const subject = { settings: {}, mutations: [], nodeFaults: [], locate: () => undefined };
+  const { world, variants } = readExperiment('', `{ tier: nodes, agents: ${story.nodes} }`, subject);
+  const variant = { ...variants[0]!, lifecycle: story.lifecycle, without: [...story.without] };
+  const cluster = new ExperimentCluster({ world, variant, seed }, { lifecycle }, settle);
+  const { sim, moduleFaults } = cluster;
+  for (const [at, { config }] of sim.agents.entries()) config.name = storyNodeName(at);
+  let ended: Promise<LabFinding[]> | undefined;
+  await sim.play(async () => {
+    await cluster.found();
+    const playing = playStoryOnNodes(nodesOf(cluster, story), setup);
+    void Promise.allSettled([playing]).then(() => (ended = playing));
+    await sim.demand(
+      'the story is not over',
+      RUN_MS_MAX,
+      () => ended !== undefined || moduleFaults.size > 0 || signal?.aborted === true,
+    );
+  });
+  await cluster.replicas.close();
+  for (const why of moduleFaults) throw new Fault('LAB_LIFECYCLE', why, 'never');
+  if (ended !== undefined && sim.violations.length === 0) return await ended;
+  throw new Fault('LAB_CLUSTER', `a part of Kontiki has failed: ${sim.violations[0]?.message}`, 'never');
+}
+
+function nodesOf(experiment: ExperimentCluster, story: ActorStory): StoryNodes {
+  const { sim } = experiment;
+  const api = experiment.api();
+  const machineOf = (name: string | undefined) =>
+    [...sim.nodes, ...sim.agents].find(({ config }) => config.name === name)!;
+  return {
+    api,
+    time: { nowMs: () => sim.world.epochMs + sim.world.nowMs(), sleep: (ms) => api.wait(ms) },
+    faults: createNodeFaultTarget(experiment),
+    async prepare(cluster, failed) {
+      await taintServers(
+        cluster,
+        sim.nodes.map(({ name }) => name),
+      );
+      return {
+        models: [...sim.models, runStoryContainers(sim, cluster, story.neverReady), provisionVolumes(cluster, failed)],
+        loseNode: (name) => sim.crash(machineOf(name).name, 'power'),
+        crashContainer: (pod) => crashSimContainer(machineOf(pod.spec?.nodeName), pod),
+      };
+    },
+  };
+}

@@ -1,0 +1,58 @@
+/** Asks the built-in guarantees and a user's invariants about one state of a story, of the search or of whole nodes. */
+import type { KubeObject } from '#src/api/object.ts';
+import { broken } from '#src/sim/check.ts';
+import { askInvariant, invariantsOfModule, type StoryInvariant } from '#src/sim/story/invariants.ts';
+import { manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
+import { STORY_GUARANTEES, type StoryView } from './guarantees.ts';
+import { type ActorStory, storyFault } from './story.ts';
+import type { StoryAnswer, StoryTally } from './tally.ts';
+
+/** The guarantee that every fair run ends, and in what was asked for. */
+export const CONVERGES = 'converges';
+/** The guarantee that an actor with something to do has been woken. */
+export const WAKE_UPS = 'wakeUps';
+/** The guarantee that each `wait` of the story ends. */
+export const WAITS = 'waits';
+const BUILT_IN = [...new Set(STORY_GUARANTEES.map(({ name }) => name)), WAKE_UPS, WAITS];
+
+export class StoryChecks {
+  /** The names of the checks that are not waived. */
+  readonly names: readonly string[];
+  readonly #own: [string, StoryInvariant][];
+  readonly #named: ReadonlySet<string>;
+
+  /** `exported` is the default export of the story's `invariants`. Faults: LAB_INVARIANT; SIM_STORY for a wrong name. */
+  constructor(story: ActorStory, exported: unknown, tally: StoryTally) {
+    const { invariants, waive, require = [] } = story;
+    this.#own = invariants === undefined ? [] : Object.entries(invariantsOfModule(invariants, exported));
+    this.#named = new Set(manifestsOfStory(story).map(titleOfObject));
+    const ownNames = this.#own.map(([name]) => name);
+    const all = [...BUILT_IN, ...ownNames];
+    for (const name of ownNames.filter((one) => BUILT_IN.includes(one)))
+      throw storyFault(story, `the invariant '${name}' has the name of a built-in one; rename it`);
+    for (const [field, names] of Object.entries({ waive, require }))
+      for (const name of names.filter((one) => !all.includes(one)))
+        throw storyFault(story, `'${field}' has '${name}'; the guarantees are ${all.join(', ')}`);
+    this.names = all.filter((name) => !waive.includes(name));
+    for (const name of [...require, ...ownNames]) if (this.names.includes(name)) tally.require(name);
+  }
+
+  askGuarantees(view: StoryView): StoryAnswer[] {
+    return STORY_GUARANTEES.flatMap((one) =>
+      view.all(one.kind).map((object) => {
+        const title = titleOfObject(object);
+        const answer = one.check(object, view);
+        // A generated name differs between runs and engines, so it cannot be part of a cause.
+        const subject = this.#named.has(title) ? title : undefined;
+        return { rule: one.name, subject, answer: answer.is === 'broken' ? broken(`${title} ${answer.why}`) : answer };
+      }),
+    );
+  }
+
+  /** Faults: LAB_INVARIANT. */
+  askInvariants({ isQuiet, facts }: StoryView, listObjects: () => readonly KubeObject[]): StoryAnswer[] {
+    if (this.#own.length === 0) return [];
+    const state = { objects: listObjects(), isQuiet, faults: facts.faults };
+    return this.#own.map(([rule, invariant]) => ({ rule, answer: askInvariant(rule, invariant, state) }));
+  }
+}

@@ -1,0 +1,100 @@
+/** What the runs of one story have examined: how often each check applied, and which faults happened. */
+import { matchesAnyWildcard } from '#src/base/wildcards.ts';
+import type { CheckAnswer, CheckCount } from '#src/sim/check.ts';
+import type { GuaranteeViolation } from '#src/search/world.ts';
+import { NOT_AT_REST } from './guarantees.ts';
+import type { StoryFacts } from './history.ts';
+import { ACTOR_FAULT_NAMES, ACTOR_FAULTS, type ActorFaultCounts, type ActorStory } from './story.ts';
+
+export interface StoryAnswer {
+  readonly rule: string;
+  /** The object that the answer is about, if the story names it. */
+  readonly subject?: string | undefined;
+  readonly answer: CheckAnswer;
+}
+
+/** The answers for one state. Many states share it, so counting it must be cheap. */
+export interface StateJudgement {
+  /** Those that the story does not accept. */
+  readonly violations: readonly GuaranteeViolation[];
+  readonly accepted: readonly GuaranteeViolation[];
+  readonly applied: readonly CheckCount[];
+}
+
+export class StoryTally {
+  /** The first violation of each accepted cause. */
+  readonly accepted = new Map<string, GuaranteeViolation>();
+  readonly models = new Set<string>();
+  readonly #story: ActorStory;
+  /** For each rule its total under the subject undefined, and its count for each subject. */
+  readonly #counts = new Map<string, Map<string | undefined, CheckCount>>();
+  readonly #faults = new Set<ActorFaultCounts>();
+  readonly #required = new Set<string>();
+  #stepsTaken = 0;
+
+  constructor(story: ActorStory) {
+    this.#story = story;
+  }
+
+  require(rule: string): void {
+    this.#required.add(rule);
+  }
+
+  judge(answers: readonly StoryAnswer[]): StateJudgement {
+    const { waive, accept = [] } = this.#story;
+    const applied = new Set<CheckCount>();
+    const violations: GuaranteeViolation[] = [];
+    const accepted: GuaranteeViolation[] = [];
+    for (const { rule, subject, answer } of answers) {
+      if (waive.includes(rule)) continue;
+      const own = this.#countOf(rule, subject);
+      for (const count of [own, this.#countOf(rule, undefined)])
+        if (answer.is !== 'notApplicable') applied.add(count);
+        // Most states are not at rest, so any other reason says more.
+        else if (count.whyNot === undefined || answer !== NOT_AT_REST) count.whyNot = answer.why;
+      if (answer.is === 'broken')
+        (matchesAnyWildcard(accept, own.name) ? accepted : violations).push({
+          rule,
+          message: answer.why,
+          cause: own.name,
+        });
+    }
+    return { violations, accepted, applied: [...applied] };
+  }
+
+  /** Counts one visited state. */
+  count({ applied, accepted }: StateJudgement, { faults, told }: StoryFacts): void {
+    this.#stepsTaken = Math.max(this.#stepsTaken, told);
+    for (const count of applied) count.applied += 1;
+    for (const one of accepted) this.accepted.getOrInsert(one.cause!, one);
+    this.#faults.add(faults);
+  }
+
+  /** A rule that has applied to one object says nothing of another, so those that it never applied to are listed too. */
+  checks(): CheckCount[] {
+    for (const rule of this.#required) this.#countOf(rule, undefined).whyNot ??= 'the story has nothing of its kind';
+    return [...this.#counts].flatMap(([rule, bySubject]) => {
+      const total = bySubject.get(undefined)!;
+      const left = total.applied === 0 ? [] : [...bySubject.values()].filter(({ applied }) => applied === 0);
+      return [total, ...left].map((count) => ({ ...count, isRequired: this.#required.has(rule) }));
+    });
+  }
+
+  /** Names what the story has, and what never happened. */
+  doubts(): string[] {
+    if (this.#stepsTaken < this.#story.steps.length) return [`step ${this.#stepsTaken + 1} was never taken`];
+    return ACTOR_FAULT_NAMES.filter(
+      (name) => this.#story.faults[name] > 0 && !this.#faults.values().some((faults) => faults[name] > 0),
+    ).map((name) => `no ${ACTOR_FAULTS[name]} could happen in this story; remove it from 'faults'`);
+  }
+
+  #countOf(rule: string, subject: string | undefined): CheckCount {
+    return this.#counts
+      .getOrInsertComputed(rule, () => new Map())
+      .getOrInsertComputed(subject, () => ({
+        name: subject === undefined ? rule : `${rule} of ${subject}`,
+        unit: 'state',
+        applied: 0,
+      }));
+  }
+}
