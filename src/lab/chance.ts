@@ -3,6 +3,7 @@
  * test. Two variants with the same seed therefore see the same faults, the same requests and the same delays on each
  * link.
  */
+import type { FaultOrder } from '#src/sim/fault-injector.ts';
 import { createPrng, type Prng } from '#src/sim/random.ts';
 import {
   CLIENTS,
@@ -11,17 +12,13 @@ import {
   type ExperimentWorld,
   type FaultTimelineEntry,
 } from './experiment.ts';
-import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 
-export interface TimedFault {
+export interface TimedFault extends FaultOrder {
   atMs: number;
-  kind: InjectedFaultKind;
   victims: string[];
-  lastsMs: number;
-  awaitsSuccessor?: true;
   amount: number;
-  /** A random number in [0, 1), for choices that are specific to the kind of fault. */
-  part: number;
+  /** The index of its entry in the file's `faults`. */
+  entry: number;
 }
 
 export interface LoadRequest {
@@ -56,12 +53,17 @@ export function generateTimedFaults(world: ExperimentWorld, seed: number): Timed
           ...(plan.awaitsSuccessor && { awaitsSuccessor: true }),
           amount: plan.amount,
           part: prng.below(1_000_000) / 1_000_000,
+          entry: at,
         };
       })
       .flatMap((fault) => cutsOf(fault, plan, [...memberOrSiteNames(world), ...agentNames(world)])),
   );
   return planned.sort((a, b) => a.atMs - b.atMs);
 }
+
+/** Returns what the hash of a run's conditions takes of its faults. */
+export const timedFaultsAsText = (world: ExperimentWorld, seed: number): string =>
+  JSON.stringify(generateTimedFaults(world, seed).map(({ entry: _entry, ...fault }) => fault));
 
 /**
  * Expands a partition into a cut between every pair of members that share no group. Other faults are returned

@@ -327,6 +327,8 @@ export interface ExperimentRunOutcome {
   waterfalls?: Waterfall[];
   /** The writes and reads that were answered in each of equal parts of the run, per second. Only runs with faults have it. */
   throughput?: { writes: number[]; reads: number[] };
+  /** The indexes of the entries of `faults` that have acted. Results of 0.7.0 and before lack it. */
+  actedFaults?: number[];
   /** What made the run differ from its settings. */
   adaptations?: ExperimentRunAdaptations;
   virtualMs: number;

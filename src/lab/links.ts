@@ -1,22 +1,19 @@
 /** The links of a run on every simulated tier: the file's delays and losses, and the faults that add to them. Pure. */
-import { createLinkConditions, linkEndIndexOf, type SeededLinkConditions, type TimedFault } from './chance.ts';
+import { createLinkConditions, linkEndIndexOf, type SeededLinkConditions } from './chance.ts';
 import { CLIENTS, type ExperimentWorld } from './experiment.ts';
 
 /** The time after which TCP repeats a lost packet on Linux, and how often it does so here before the packet passes. */
 const RETRANSMIT_MS = 200;
 const RETRANSMITS_MAX = 25;
 
-interface LinkTrouble {
-  ends: ReadonlySet<number>;
-  delayMs: number;
-  loss: number;
-}
+const wayOf = (from: number, to: number): number => from * 64 + to;
 
 export class ExperimentLinks implements SeededLinkConditions {
   readonly #conditions: SeededLinkConditions;
   /** A number in [0, 1) for each link and moment, which decides the losses of `lossy-link`. */
   readonly #dice: SeededLinkConditions;
-  readonly #troubles = new Set<LinkTrouble>();
+  /** What faults add to each direction of a link. */
+  readonly #added = { 'slow-link': new Map<number, number>(), 'lossy-link': new Map<number, number>() };
   readonly #clientLinks: ReadonlySet<string>;
 
   constructor({ network }: Pick<ExperimentWorld, 'network'>, seed: number) {
@@ -26,36 +23,17 @@ export class ExperimentLinks implements SeededLinkConditions {
     this.#clientLinks = new Set(ofClients.map(({ from, to }) => `${from} ${to}`));
   }
 
-  /**
-   * Begins `slow-link` or `lossy-link`, and returns the function that ends it. One fault acts on a link once, also if
-   * both of its ends are victims. Faults that overlap add up.
-   */
-  trouble({ kind, amount }: Pick<TimedFault, 'kind' | 'amount'>, victims: readonly string[]): () => void {
-    const isSlow = kind === 'slow-link';
-    const trouble = {
-      ends: new Set(victims.map(linkEndIndexOf)),
-      delayMs: isSlow ? amount : 0,
-      loss: isSlow ? 0 : amount,
-    };
-    this.#troubles.add(trouble);
-    return () => void this.#troubles.delete(trouble);
-  }
-
-  heal(): void {
-    this.#troubles.clear();
+  setFault(kind: 'slow-link' | 'lossy-link', { from, to }: { from: string; to: string }, amount: number): void {
+    this.#added[kind].set(wayOf(linkEndIndexOf(from), linkEndIndexOf(to)), amount);
   }
 
   delayMs(from: number, to: number, nowMs: number): number {
-    let delay = this.#conditions.delayMs(from, to, nowMs);
-    for (const { ends, delayMs } of this.#troubles) if (ends.has(from) || ends.has(to)) delay += delayMs;
-    return delay;
+    return this.#conditions.delayMs(from, to, nowMs) + (this.#added['slow-link'].get(wayOf(from, to)) ?? 0);
   }
 
   isLost(from: number, to: number, nowMs: number): boolean {
-    if (this.#conditions.isLost(from, to, nowMs)) return true;
-    for (const { ends, loss } of this.#troubles)
-      if (loss > 0 && (ends.has(from) || ends.has(to)) && this.#dice.delayMs(from, to, nowMs) < loss) return true;
-    return false;
+    const loss = this.#added['lossy-link'].get(wayOf(from, to)) ?? 0;
+    return this.#conditions.isLost(from, to, nowMs) || (loss > 0 && this.#dice.delayMs(from, to, nowMs) < loss);
   }
 
   /** Returns the delay on a connection, which repeats what is lost: a loss only makes it longer. */

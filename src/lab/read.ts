@@ -293,7 +293,7 @@ function faultOf(
   // The default duration of a periodic fault is shortened, because a fault as long as its period would leave no room to
   // randomize its start.
   const lastsMs = everyMs !== undefined && everyMs <= LASTS_MS ? everyMs / 2 : LASTS_MS;
-  const awaitsSuccessor = tier === 'consensus' && !fault.for.isGiven && victims.includes('leader');
+  const awaitsSuccessor = !fault.for.isGiven && victims.includes('leader');
   const lossy = kind === 'lossy-link' || drawn.includes('lossy-link');
   return {
     kinds: kind === undefined ? drawn : [kind],

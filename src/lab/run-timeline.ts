@@ -1,5 +1,4 @@
 /** Builds the timeline of a run with timed faults, small enough to be kept in its outcome. Pure. */
-import type { TimedFault } from './chance.ts';
 import type { Experiment, ExperimentRunOutcome, ExperimentWorld } from './experiment.ts';
 import type { RunTimeline, TimelineRequest } from './timeline-data.ts';
 
@@ -7,12 +6,6 @@ export type TimelineFault = RunTimeline['faults'][number];
 
 /** The number of time slots, each of which keeps its fastest and slowest request and one that failed. */
 const SLOTS = 330;
-
-export const timelineFaultOf = ({ atMs, lastsMs, kind }: TimedFault, victims: readonly string[]): TimelineFault => ({
-  fromMs: atMs,
-  toMs: atMs + lastsMs,
-  label: `${kind} ${victims.join(', ')}`,
-});
 
 /** Drops the timeline and the waterfalls of every seed but the first, since an experiment may have a million runs. */
 export function withTimelineOfFirstSeed(

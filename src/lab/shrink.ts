@@ -46,12 +46,13 @@ const kindOf = ({ why }: ExperimentRunOutcome): string => why[0]?.split(':')[0] 
 
 /** Expands the planned faults into one entry each, so that the shrinker can remove them individually. */
 function spelledOut({ world, seed }: ExperimentRun): ExperimentWorld {
-  const faults = generateTimedFaults(world, seed).map(({ kind, victims, atMs, lastsMs, amount }) => ({
+  const faults = generateTimedFaults(world, seed).map(({ kind, victims, atMs, lastsMs, amount, awaitsSuccessor }) => ({
     kinds: [kind],
     victims,
     atMs,
     lastsMs,
     amount,
+    ...(awaitsSuccessor && { awaitsSuccessor }),
   }));
   return { ...world, faults };
 }

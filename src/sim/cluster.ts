@@ -274,10 +274,11 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
 
   start(name: string): void {
     const node = this.node(name);
-    if (node.process || node.abandoned) return;
+    if (node.process || node.abandoned || this.keptDown.has(name)) return;
     node.incarnations += 1;
     const process = this.#spawn(node);
     node.process = process;
+    this.onSpawn?.(name);
     this.trace.text(`start ${name}`);
     process.node.start().then(
       () => {

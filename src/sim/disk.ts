@@ -35,6 +35,10 @@ export interface DiskFaults {
   readOnly: boolean;
   /** An extra delay for every sync, which simulates a slow disk or, with Infinity, a hung disk. */
   syncDelayMs: number;
+  /** Syncs wait for this: a disk that hangs, and answers again later. */
+  hang?: Promise<void> | undefined;
+  /** Is told of each call that a fault could meet. */
+  onCall?: (kind: 'sync' | 'write') => void;
   /** The number of bytes by which files may still grow before the disk is full. */
   spaceBytes: number;
   /** A countdown of call starts and call ends, after which `onCrash` is called; 0 means never. */
@@ -174,7 +178,7 @@ class MemoryDisk implements SimDisk {
   syncDirectory(directory: string): Promise<void> {
     if (this.#crashed) return never();
     const covered = this.#names.syncable(checked(directory));
-    return this.#call(this.#delays.sync + this.faults.syncDelayMs, () => {
+    return this.#syncCall(() => {
       if (!this.#names.hasDirectory(directory)) throw notFound('sync', directory);
       if (this.#takeFault('failSyncs')) throw ioFault('sync', directory);
       if (!this.faults.lies) this.#names.finishSync(covered);
@@ -263,6 +267,7 @@ class MemoryDisk implements SimDisk {
     const refused =
       this.#takeFault('failWrites') ||
       (change.kind === 'write' && !inode.isWritable(change.offset, change.bytes.length));
+    if (change.kind === 'write') this.faults.onCall?.('write');
     const needsSpace = grows > 0 || (change.kind === 'write' && this.faults.refusesOverwrites);
     const fits = !needsSpace || this.#fits(grows);
     if (!refused && fits) inode.begin(change);
@@ -277,7 +282,7 @@ class MemoryDisk implements SimDisk {
   #sync(path: string, inode: SimInode): Promise<void> {
     if (this.#crashed) return never();
     const covered = inode.syncable();
-    return this.#call(this.#delays.sync + this.faults.syncDelayMs, () => {
+    return this.#syncCall(() => {
       if (this.#takeFault('failSyncs')) {
         inode.failSync(covered, this.#prng);
         throw ioFault('sync', path);
@@ -319,6 +324,12 @@ class MemoryDisk implements SimDisk {
 
   #needSpace(bytes: number, path: string): void {
     if (!this.#fits(bytes)) throw full('create', path);
+  }
+
+  #syncCall(finish: () => void): Promise<void> {
+    const { hang, syncDelayMs, onCall } = this.faults;
+    onCall?.('sync');
+    return hang?.then(() => this.#syncCall(finish)) ?? this.#call(this.#delays.sync + syncDelayMs, finish);
   }
 
   #fits(bytes: number): boolean {

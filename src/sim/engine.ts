@@ -34,6 +34,10 @@ const OVER = new Error('the run is over');
 export abstract class SimRunner<Turn extends boolean | Promise<boolean> = boolean> {
   abstract readonly world: SimWorld;
   readonly violations: SimViolation[] = [];
+  /** The nodes that a fault of an experiment keeps down, so that their supervisor does not start them either. */
+  readonly keptDown = new Set<string>();
+  /** Called when a node has got a new process, before that runs. */
+  onSpawn: ((node: string) => void) | undefined;
   /** If true, the timers of `until` are not cancelled, because saved simulator runs count them among their events. */
   protected readonly keepsTimers: boolean = false;
   /** The number of events that have run at the current instant. */

@@ -1,4 +1,4 @@
-/** Faults that the simulator draws and that experiments plan (lab/nodes/faults.ts): killed or paused processes, and cut links. */
+/** Faults that the simulator draws: killed or paused processes, and cut links. */
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { SimCluster } from './cluster.ts';
 import type { SimNode } from './node.ts';

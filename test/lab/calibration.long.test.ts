@@ -28,6 +28,8 @@ const TOLERANCE = 0.35;
 interface Case {
   /** The fault. The leader is n1. */
   fault: string;
+  /** A short fault within it, whose end must not end it. */
+  within?: string;
   settings?: Record<string, number>;
   /** The members whose clients are compared: one that the fault should delay, and one that it should not, if any. */
   via: string[];
@@ -44,6 +46,9 @@ const CASES: Case[] = [
   { fault: 'hung-disk: n2', via: ['n2', 'n3'] },
   { fault: 'full-disk: n2', via: ['n3'] },
   { fault: 'pause: n2', via: ['n2', 'n3'] },
+  { fault: 'pause: n2', within: 'pause: n2', via: ['n2'] },
+  { fault: 'isolate: n2', within: 'cut: [n1, n2]', via: ['n2'] },
+  { fault: 'kill: leader', via: ['n3'] },
   { fault: 'kill: n2', via: ['n3'] },
   { fault: 'kill: n1', via: ['n3'] },
   { fault: 'isolate: n2', via: ['n2', 'n3'] },
@@ -61,12 +66,12 @@ const CASES: Case[] = [
   { fault: 'isolate: n2', settings: { snapshotEntries: 10, trailingEntries: 1 }, via: ['n3'] },
 ];
 
-const fileOf = ({ fault, settings = {}, via }: Case): string => `
+const fileOf = ({ fault, within, settings = {}, via }: Case): string => `
 leader: n1
 settings: ${JSON.stringify(settings)}
 load: { writesPerSecond: 20 }
 duration: 11s
-faults: [{ at: ${FAULT.fromMs}ms, ${fault}, for: ${FAULT.toMs - FAULT.fromMs}ms }]
+faults: [{ at: ${FAULT.fromMs}ms, ${fault}, for: ${FAULT.toMs - FAULT.fromMs}ms }${within === undefined ? '' : `, { at: ${FAULT.fromMs + 100}ms, ${within}, for: 100ms }`}]
 vary: { load.via: [${via.join()}] }
 seeds: 1`;
 
@@ -103,7 +108,7 @@ test('every fault and setting that both targets have is compared', (t) => {
 });
 
 for (const one of CASES) {
-  const title = [one.fault, ...Object.entries(one.settings ?? {}).map((setting) => setting.join(' '))].join(', ');
+  const title = [one.fault, ...(one.within === undefined ? [] : [`within it ${one.within}`]), ...Object.entries(one.settings ?? {}).map((setting) => setting.join(' '))].join(', ');
   test.serial(
     `${title}: the simulator and real nodes delay the same clients as much, or the report says why not`,
     async (t) => {

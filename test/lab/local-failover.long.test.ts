@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path';
 import test from 'ava';
 import { LocalLabCluster } from '#src/cli/lab/local-cluster.ts';
 import { runningNodePid } from '#src/cli/local/processes.ts';
+import { FaultInjector } from '#src/sim/fault-injector.ts';
 import { createLab, eventually, PROJECT } from '#test/support/lab.ts';
 
 /** The paper's rules ignore the closed link, so the election comes long after the fault's own length. */
@@ -20,10 +21,7 @@ test('a killed leader returns only when another node leads', async (t) => {
   await cluster.up({ nodes: 3, port: lab.port });
   const killed = await eventually('a leader', DEADLINE_MS, () => cluster.leader());
   const pid = runningNodePid(cluster.layout, killed);
-  await cluster.happen(
-    { atMs: 0, kind: 'kill', victims: ['leader'], lastsMs: 100, amount: 0, part: 0, awaitsSuccessor: true },
-    [killed],
-  );
+  new FaultInjector(cluster.faultTarget()).inject({ kind: 'kill', victims: ['leader'], lastsMs: 100, awaitsSuccessor: true });
   await eventually(`${killed} to run again`, DEADLINE_MS, () =>
     Promise.resolve((runningNodePid(cluster.layout, killed) ?? pid) !== pid),
   );

@@ -107,10 +107,8 @@ async function seen(
 ): Promise<{ outcome: ExperimentRunOutcome; faults: string[]; delays: Map<string, number> }> {
   const delays = new Map<string, number>();
   const latest = new Map<string, number>();
-  let faults: { atMs: number; text: string }[] = [];
   const outcome = await new ExperimentRunner().play(run, {
-    watch: (group, labFaults) => {
-      faults = labFaults.told;
+    watch: (group) => {
       const witness = group.network.witness;
       group.network.witness = (passage: TimedPeerMessage) => {
         witness?.(passage);
@@ -126,7 +124,7 @@ async function seen(
       return undefined;
     },
   });
-  return { outcome, faults: faults.map(({ atMs, text }) => `${atMs} ${text}`), delays };
+  return { outcome, faults: outcome.timeline!.faults.map(({ fromMs, label }) => `${fromMs} ${label}`), delays };
 }
 
 test('variants with different rules and settings get the same faults, requests and network delays from the same seed', async (t) => {

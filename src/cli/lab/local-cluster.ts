@@ -1,6 +1,6 @@
 /**
- * The cluster of an experiment on this machine: starts and stops real node processes, and injects faults into them.
- * Each fault is a lease that expires by itself (drivers/experiment).
+ * The cluster of an experiment on this machine: starts and stops real node processes, and supplies the primitives of
+ * faults. Each condition is a lease that expires by itself (drivers/experiment).
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,18 +10,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { keepOutputTail } from '#src/base/child-process.ts';
 import { unrefClock } from '#src/drivers/clock.ts';
-import {
-  TRIGGERED_FAULTS_FILE,
-  FAULT_LEASE_MS_MAX,
-  FAULT_LEASES_FILE,
-  type InjectedFaultLease,
-} from '#src/drivers/experiment/leases.ts';
+import { TRIGGERED_FAULTS_FILE, FAULT_LEASES_FILE } from '#src/drivers/experiment/leases.ts';
 import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, type ExperimentVariant } from '#src/host/experiment.ts';
-import type { TimedFault } from '#src/lab/chance.ts';
 import { type ExperimentWorld, type LabVariant, replicaSettingsOfVariant } from '#src/lab/experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
-import { Fault } from '#src/base/fault.ts';
+import { Fault, errorMessageOf } from '#src/base/fault.ts';
 import { createGitIgnoredDirectory, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
+import type { FaultCondition, FaultTarget } from '#src/sim/fault-target.ts';
 import { standingLeasesOf } from './local-conditions.ts';
 import { FaultLeaseWriter } from './local-leases.ts';
 import { waitForPendingRestarts } from './restarts.ts';
@@ -74,12 +69,12 @@ export class LocalLabCluster {
     write: (node, leases) =>
       writePrivateFileAtomically(join(this.layout.data(node), FAULT_LEASES_FILE), JSON.stringify(leases)),
   });
-  /** The number of faults so far, which gives each fault its id. */
-  #faults = 0;
-  /** The ids of faults that have killed a process. */
-  readonly #killers = new Set<number>();
-  /** The restart processes of killed leaders that wait for a successor. Each continues when its input is closed. */
-  readonly #heldRestarts = new Set<ChildProcess>();
+  /** What to call if a node reports that it has noticed a lease. The index is the lease's id. */
+  readonly #onLeaseEffect: (() => void)[] = [];
+  #leasesWritten: Promise<void> | undefined;
+  #faultError: string | undefined;
+  /** The process that restarts each killed node when its input is closed, as it also is if this process dies. */
+  readonly #restarters = new Map<string, ChildProcess>();
   /** Set while a start is being prepared, before its process exists. */
   #preparing: Promise<void> | undefined;
   /** The `kontiki up` process of a start in progress. */
@@ -136,7 +131,7 @@ export class LocalLabCluster {
     await writePrivateFileAtomically(join(directory, CONFIG), JSON.stringify(config));
   }
 
-  /** Gives the links and disks the delays of the experiment's file. They outlast `heal`. */
+  /** Gives the links and disks the delays of the experiment's file. */
   async setConditions(world: ExperimentWorld): Promise<void> {
     for (const { name } of this.shape.nodes)
       for (const lease of standingLeasesOf(world, name)) this.#leases.add(name, { ...lease, untilMs: Infinity });
@@ -145,7 +140,7 @@ export class LocalLabCluster {
 
   /** Says why a fault or a delay has ended before its time, if one has. */
   faultLapse(): string | undefined {
-    return this.#leases.lapse();
+    return this.#faultError ?? this.#leases.lapse();
   }
 
   /** Returns the processor time that the main thread of each running node has used, in ms. Only Linux reports it. */
@@ -176,56 +171,50 @@ export class LocalLabCluster {
     });
   }
 
-  /**
-   * Injects a fault, which expires by itself even if this process dies. Returns the id under which `changed` reports
-   * it.
-   */
-  async happen(fault: TimedFault, nodes: readonly string[]): Promise<number> {
-    const { kind, lastsMs, amount } = fault;
-    const id = (this.#faults += 1);
-    const untilMs = Date.now() + lastsMs;
-    const all = this.shape.nodes.map(({ name }) => name);
-    const give = (node: string, lease: Omit<InjectedFaultLease, 'id' | 'untilMs'>): void =>
-      this.#leases.add(node, { ...lease, id, untilMs });
-    for (const node of nodes) {
-      const others = all.filter((name) => name !== node);
-      if (kind === 'kill' || kind === 'power') {
-        if (this.#kill(node, fault)) this.#killers.add(id);
-      } else if (kind === 'cut') for (const to of nodes.filter((one) => one !== node)) give(node, { kind: 'mute', to });
-      else {
-        if (kind === 'isolate' || kind === 'mute') give(node, { kind: 'mute' });
-        if (kind === 'isolate' || kind === 'deaf') for (const one of others) give(one, { kind: 'mute', to: node });
-        if (kind === 'slow-link' || kind === 'lossy-link')
-          for (const one of others) {
-            // A link between two victims gets the fault once: each of them gives it to its own direction.
-            if (!nodes.includes(one)) give(one, { kind, to: node, amount });
-            give(node, { kind, to: one, amount });
-          }
-        if (kind === 'pause' || kind === 'slow-disk' || kind === 'hung-disk' || kind === 'full-disk')
-          give(node, { kind, amount });
-      }
-    }
-    await this.#leases.write();
-    return id;
+  /** Returns the primitives for a FaultInjector. The cluster must be up. A power cut acts as a kill. */
+  faultTarget(): FaultTarget {
+    const nodes = this.shape.nodes.map(({ name }) => name);
+    const isUp = (node: string): boolean => !this.#restarters.has(node) && runningNodePid(this.layout, node) !== undefined;
+    const whenDone = <T>(work: Promise<T>, use: (value: T) => void): void =>
+      void work.then((value) => this.#ended === undefined && use(value)).catch(this.#noteFaultError);
+    return {
+      nodes,
+      isUp,
+      nowMs: () => Date.now(),
+      after: (delayMs, fire) => whenDone(sleep(delayMs, undefined, { ref: false }), fire),
+      crash: (node) => this.#kill(node),
+      restart: (node) => this.#restart(node),
+      setCondition: (condition, amount, onEffect) => this.#setLease(condition, amount, onEffect),
+      roles: {
+        pollMs: SUCCESSOR_POLL_MS,
+        read: (use) => whenDone(this.leader(), (leader) => use({ leader, term: 0, voters: nodes, running: nodes.filter(isUp) })),
+      },
+    };
   }
 
-  /**
-   * Returns the ids of the injected faults that had an effect: they killed a process, or a node noticed them. A fault
-   * has no effect if its target node is down or does not use its disk.
-   */
-  changed(): Set<number> {
-    const felt = this.shape.nodes.flatMap(({ name }) => {
-      const file = join(this.layout.data(name), TRIGGERED_FAULTS_FILE);
-      return existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean).map(Number) : [];
+  #setLease({ kind, node, to }: FaultCondition, amount: number, onEffect: () => void): void {
+    this.#leases.remove((lease, holder) => holder === node && lease.kind === kind && lease.to === to);
+    const id = this.#onLeaseEffect.push(onEffect) - 1;
+    if (amount > 0) this.#leases.add(node, { id, kind, amount, untilMs: Infinity, ...(to !== undefined && { to }) });
+    // One write for all the links of a fault.
+    this.#leasesWritten ??= Promise.resolve().then(() => {
+      this.#leasesWritten = undefined;
+      return this.#leases.write().catch(this.#noteFaultError);
     });
-    return new Set([...this.#killers, ...felt]);
   }
 
-  /** Ends all faults. Killed nodes start again by themselves. */
-  async heal(): Promise<void> {
-    this.#leases.remove(({ id }) => id !== undefined);
-    for (const restart of this.#heldRestarts) this.#release(restart);
-    await this.#leases.write();
+  readonly #noteFaultError = (error: unknown): void => {
+    this.#faultError ??= `a fault could not be begun or ended: ${errorMessageOf(error)}`;
+  };
+
+  /** Waits until the nodes have been given all changes, and tells the injector which faults they have noticed so far. */
+  async settleFaults(): Promise<void> {
+    await this.#leases.write().catch(this.#noteFaultError);
+    for (const { name } of this.shape.nodes) {
+      const file = join(this.layout.data(name), TRIGGERED_FAULTS_FILE);
+      const ids = existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean) : [];
+      for (const id of ids) this.#onLeaseEffect[Number(id)]?.();
+    }
   }
 
   async down(): Promise<void> {
@@ -254,51 +243,26 @@ export class LocalLabCluster {
   #end(): Promise<boolean> {
     this.#leases.stop();
     this.#ended ??= stopExperiment(this.layout.directory);
-    for (const restart of this.#heldRestarts) this.#release(restart);
+    for (const node of this.#restarters.keys()) this.#restart(node);
     return this.#ended;
   }
 
-  /**
-   * Kills a node. A separate process restarts it, even if this process has exited by then. Returns false if the node is
-   * not running.
-   */
-  #kill(node: string, { lastsMs, awaitsSuccessor }: TimedFault): boolean {
+  #kill(node: string): void {
     const pid = runningNodePid(this.layout, node);
-    if (pid === undefined) return false;
+    if (pid === undefined) return;
     process.kill(pid, 'SIGKILL');
-    const restart = spawn(process.execPath, [RESTART, this.layout.directory, node, `${lastsMs}`], {
+    const restarter = spawn(process.execPath, [RESTART, this.layout.directory, node], {
       detached: true,
-      stdio: [awaitsSuccessor ? 'pipe' : 'ignore', 'ignore', 'ignore'],
+      stdio: ['pipe', 'ignore', 'ignore'],
       env: this.#environment,
     });
-    restart.unref();
-    if (awaitsSuccessor) void this.#holdDuringElection(restart, lastsMs);
-    return true;
+    restarter.unref();
+    this.#restarters.set(node, restarter);
   }
 
-  /** Keeps a killed node down until another leads, because its return would end the slowest failovers early. */
-  async #holdDuringElection(restart: ChildProcess, lastsMs: number): Promise<void> {
-    this.#heldRestarts.add(restart);
-    const untilMs = performance.now() + FAULT_LEASE_MS_MAX;
-    await sleep(lastsMs, undefined, { ref: false });
-    while (this.#heldRestarts.has(restart) && performance.now() < untilMs) {
-      // The cluster's files are gone if the experiment has ended meanwhile, which releases the restart.
-      if (!(await this.#isElecting().catch(() => true))) break;
-      await sleep(SUCCESSOR_POLL_MS);
-    }
-    this.#release(restart);
-  }
-
-  /** Returns true if a majority of the nodes runs, and none of them leads. */
-  async #isElecting(): Promise<boolean> {
-    const { nodes } = this.shape;
-    const running = nodes.filter(({ name }) => runningNodePid(this.layout, name) !== undefined);
-    return 2 * running.length > nodes.length && (await this.leader()) === undefined;
-  }
-
-  #release(restart: ChildProcess): void {
-    this.#heldRestarts.delete(restart);
-    restart.stdin?.destroy();
+  #restart(node: string): void {
+    this.#restarters.get(node)?.stdin?.destroy();
+    this.#restarters.delete(node);
   }
 }
 

@@ -45,8 +45,8 @@ export class FaultLeaseWriter {
   }
 
   /** Takes effect with the next `write`. */
-  remove(isOver: (lease: InjectedFaultLease) => boolean): void {
-    for (const leases of this.#nodes.values()) leases.wanted = leases.wanted.filter((lease) => !isOver(lease));
+  remove(isOver: (lease: InjectedFaultLease, node: string) => boolean): void {
+    for (const [node, leases] of this.#nodes) leases.wanted = leases.wanted.filter((lease) => !isOver(lease, node));
   }
 
   /** Rejects if a node has not got its leases. */

@@ -7,12 +7,13 @@ import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
+import { measureFaults } from '#src/lab/fault-measures.ts';
 import { deriveLeadershipHistory, type RoleLogRecord } from '#src/lab/leadership-history.ts';
 import { desiredVoterCount } from '#src/cluster/voters.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
 import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
 import { DeploymentClient } from '#src/lab/simulated/deployment.ts';
-import { resolveVictims } from '#src/sim/victims.ts';
+import { FaultInjector } from '#src/sim/fault-injector.ts';
 import { WaterfallMeter, withWaterfalls } from '#src/lab/simulated/waterfall-meter.ts';
 import { sharedStepClockMs } from '#src/host/step-file.ts';
 import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';
@@ -39,12 +40,7 @@ import { DEFAULT_REPLICA_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { KUBERNETES_DEFAULT_TIMINGS, parseNodeTimingSettings } from '#src/node/settings/times.ts';
 import { recordHistory } from './history.ts';
-import {
-  buildRunTimeline,
-  type TimelineFault,
-  timelineFaultOf,
-  withTimelineOfFirstSeed,
-} from '#src/lab/run-timeline.ts';
+import { buildRunTimeline, withTimelineOfFirstSeed } from '#src/lab/run-timeline.ts';
 
 const DAY_MS = 24 * 3_600_000;
 const PODS_READY_MS = 120_000;
@@ -273,18 +269,18 @@ async function playOnce(
   const startedMs = Date.now();
   const usedBefore = processorTimes();
   const workedBefore = cluster.mainThreadTimesMs();
-  const faults = injectFaults(cluster, generateTimedFaults(world, seed), startedMs);
-  faults.catch(() => undefined); // The error is rethrown below. Until then the load keeps running, and the cluster must still be removed.
+  const faults = new FaultInjector<TimedFault>(cluster.faultTarget());
+  faults.start(generateTimedFaults(world, seed));
   waterfall?.begin();
   const changes = deployment?.play(`${seed}-${startedMs}`);
   const [longestElectionMs] = await Promise.all([clients.watchElectionTimeouts(world.durationMs), load.play(seed)]);
   deployment?.stop();
   const workedMs = [...cluster.mainThreadTimesMs()].map(([pid, ms]) => ms - (workedBefore.get(pid) ?? 0));
-  const { struck, acted, happened, missedFaults } = await faults;
   const endMs = Date.now();
   const busy = busyPart(usedBefore, processorTimes());
-  const changed = cluster.changed();
-  await cluster.heal();
+  faults.heal();
+  await cluster.settleFaults();
+  const injected = measureFaults(faults, startedMs);
   await changes;
   const violations = await clients.judge();
   const requests = load.log.measures();
@@ -296,7 +292,7 @@ async function playOnce(
   const { leaders, failovers, unseatings, gaps, elections } = deriveLeadershipHistory({
     notes: readRoleChanges(cluster, startedMs),
     writes: clients.writes,
-    faults: struck,
+    faults: faults.played.map(({ atMs, nodes }) => ({ atMs, members: [...nodes] })),
     fromMs: startedMs,
     toMs: endMs,
   });
@@ -319,11 +315,12 @@ async function playOnce(
       elections,
       ...requests.values,
       ...(load.log.writes > 0 && workedMs.length > 0 && { workPerWriteMs: Math.max(...workedMs) / load.log.writes }),
-      missedFaults,
-      idleFaults: happened.filter((id) => !changed.has(id)).length,
+...injected.values,
       busy,
     },
+actedFaults: injected.actedFaults,
     adaptations: {
+...injected.adaptations,
       ...(longestElectionMs > electionMs + TICK_MS && { electionMs: [electionMs, longestElectionMs] }),
       ...(voters < world.members && !('voters' in variant.settings) && { voters }),
     },
@@ -336,28 +333,11 @@ async function playOnce(
     // In the tier `nodes`, gaps are times in which Pods were missing, which is not observed on real nodes.
     gaps: world.tier === 'nodes' ? [] : gaps.map(since),
     leaders: led,
-    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: acted, leaders: led }),
+    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: injected.timeline, leaders: led }),
     virtualMs: endMs - startedMs,
     worldHash: '',
     traceHash: '',
   };
-}
-
-/** Injects each fault at its time. `struck` has wall-clock times, and `happened` the ids of the faults. */
-async function injectFaults(cluster: LocalLabCluster, planned: readonly TimedFault[], startedMs: number) {
-  const names = cluster.shape.nodes.map(({ name }) => name);
-  const struck: { atMs: number; members: string[] }[] = [];
-  const acted: TimelineFault[] = [];
-  const happened: number[] = [];
-  for (const fault of planned) {
-    await sleep(Math.max(0, startedMs + fault.atMs - Date.now()));
-    const nodes = resolveVictims(fault.victims, { nodes: names, running: names, leader: await cluster.leader() });
-    if (nodes.length === 0) continue;
-    struck.push({ atMs: Date.now(), members: nodes });
-    acted.push(timelineFaultOf({ ...fault, atMs: Date.now() - startedMs }, nodes));
-    happened.push(await cluster.happen(fault, nodes));
-  }
-  return { struck, acted, happened, missedFaults: planned.length - happened.length };
 }
 
 /** Returns the election timeout in the settings file of the cluster's nodes. */

@@ -64,7 +64,13 @@ export class InjectedFaultLeases {
     }
   }
 
+  /** A `pause` blocks the process like SIGSTOP, except that the process resumes by itself when the lease is gone. */
   #poll(): void {
+    for (this.#read(); this.find('pause') !== undefined; this.#read())
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, POLL_MS);
+  }
+
+  #read(): void {
     let text = '';
     try {
       text = readFileSync(join(this.#data, FAULT_LEASES_FILE), 'utf8');
@@ -75,12 +81,6 @@ export class InjectedFaultLeases {
       this.#text = text;
       this.#leases = leasesIn(text);
     }
-    const pause = this.find('pause');
-    // A `pause` fault blocks the process like SIGSTOP, except that the process resumes by itself.
-    if (pause === undefined) return;
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Math.max(1, pause.untilMs - Date.now()));
-    // A long pause has been renewed meanwhile, and the node must not run in between.
-    this.#poll();
   }
 }
 

@@ -4,15 +4,17 @@
  * Read next: nodes/cluster.ts (the nodes), deployment.ts (the Pods' client), run.ts (the same for consensus alone).
  */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { generateTimedFaults } from '#src/lab/chance.ts';
+import { generateTimedFaults, type TimedFault, timedFaultsAsText } from '#src/lab/chance.ts';
 import {
   type ExperimentRun,
   type ExperimentRunEnding,
   type ExperimentRunOutcome,
   hasRequests,
 } from '#src/lab/experiment.ts';
+import { measureFaults } from '#src/lab/fault-measures.ts';
 import { buildRunTimeline } from '#src/lab/run-timeline.ts';
 import type { SimCluster } from '#src/sim/cluster.ts';
+import { describePlayedFault, FaultInjector } from '#src/sim/fault-injector.ts';
 import type { SimViolation } from '#src/sim/history.ts';
 import { haveSameAppliedIndex, readFinalNodeStates } from '#src/sim/run.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
@@ -20,7 +22,7 @@ import { ApiLoadGenerator } from './api-load.ts';
 import { ConsensusMeter } from './consensus-meter.ts';
 import { DeploymentClient } from './deployment.ts';
 import { ExperimentCluster, FOUNDING_MS, type VariantModules } from './nodes/cluster.ts';
-import { NodeFaultInjector } from './nodes/faults.ts';
+import { createNodeFaultTarget } from './nodes/faults.ts';
 import { StoredPodMeter } from './nodes/stored-pods.ts';
 import type { RunObserver } from './observed-group.ts';
 import { podHostsOfCluster, RunningPodMeter } from './running-pods.ts';
@@ -51,7 +53,7 @@ export async function runFullNodeExperiment(
   await cluster.replicas.close();
   const [ending, why] = endingOfFullNodeRun(sim.violations, [...cluster.moduleFaults]);
   const planned = createEventTraceHash();
-  planned.text(JSON.stringify(generateTimedFaults(run.world, run.seed)));
+  planned.text(timedFaultsAsText(run.world, run.seed));
   return {
     variant: run.variant.name,
     seed: run.seed,
@@ -82,10 +84,10 @@ async function measure(
 
   const meter = new ConsensusMeter(replicas, run, cluster.work);
   const stored = new StoredPodMeter(sim.nodes, world.pods);
-  const faults = new NodeFaultInjector(sim, cluster);
+  const faults = new FaultInjector<TimedFault>(createNodeFaultTarget(cluster));
   const load = new ApiLoadGenerator(api, world, 'lab');
   const observed = observer?.(replicas, sim.world.nowMs() + world.warmupMs);
-  faults.onFault = (text) => observed?.fault(text);
+  faults.onBegin = (fault) => observed?.fault(describePlayedFault(fault));
   sim.checks.push(() => {
     meter.sample();
     stored.sample();
@@ -115,13 +117,14 @@ async function measure(
   const changes = withWaterfalls(deployment.measures(), cluster.waterfall?.measures(run.variant));
   const clients = isAsked ? load.log.measures() : { values: {}, samples: {} };
   const { leaders, adaptations, ...consensus } = meter.measures(load.log.writes);
+  const injected = measureFaults(faults, beganMs);
   return {
     ...changes,
     ...clients,
     values: {
       ...pods.values(),
       freeNodes: pods.freeNodes,
-      ...faults.counts,
+      ...injected.values,
       ...ofStore,
       ...changes.values,
       ...clients.values,
@@ -130,8 +133,9 @@ async function measure(
     samples: { replacedMs: pods.replacedMs, ...changes.samples, ...clients.samples, ...consensus.samples },
     gaps: pods.gaps.map(([fromMs, toMs]) => [fromMs - beganMs, toMs - beganMs]),
     leaders,
-    adaptations,
-    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: faults.acted, leaders }),
+    adaptations: { ...adaptations, ...injected.adaptations },
+actedFaults: injected.actedFaults,
+    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: injected.timeline, leaders }),
   };
 }
 

@@ -3,13 +3,9 @@
  * seed. All checks of the simulator run after every event.
  * Read next: load.ts, faults.ts; src/lab/chance.ts (the conditions).
  */
-import {
-  generateTimedFaults,
-  deterministicLinkRandom,
-  generateLoadRequests,
-  type TimedFault,
-} from '#src/lab/chance.ts';
+import { generateTimedFaults, deterministicLinkRandom, generateLoadRequests, type TimedFault, timedFaultsAsText } from '#src/lab/chance.ts';
 import type { ExperimentRun, ExperimentRunEnding, ExperimentRunOutcome, ExperimentWorld } from '#src/lab/experiment.ts';
+import { measureFaults } from '#src/lab/fault-measures.ts';
 import { ExperimentLinks } from '#src/lab/links.ts';
 import { buildRunTimeline } from '#src/lab/run-timeline.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
@@ -21,10 +17,11 @@ import { calmPeerNetworkQuality } from '#src/sim/consensus/network.ts';
 import type { CoreMaker } from '#src/sim/cores/core.ts';
 import type { ConsensusCoreTiming } from '#src/sim/cores/kontiki.ts';
 import type { SimHost } from '#src/sim/engine.ts';
+import { describePlayedFault, FaultInjector } from '#src/sim/fault-injector.ts';
 import { ProcessWork } from '#src/sim/process-work.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
 import { ConsensusMeter, replicaSettingsOf } from './consensus-meter.ts';
-import { LabFaultInjector } from './faults.ts';
+import { createGroupFaultTarget, hashFaultsOfGroup } from './faults.ts';
 import { RaftGroupLoadGenerator, runEndingForViolations, formatViolationReasons } from './load.ts';
 import { observeRaftGroup, type RunObserver } from './observed-group.ts';
 import { watchLeaderSpeed } from './slow-leader.ts';
@@ -39,7 +36,7 @@ const HAND_OVERS = 20;
 
 export interface LabHost extends SimHost {
   /** For tests: gets the group before the first event. The function that it returns is called after each event. */
-  watch?: ((group: SimRaftGroup, faults: LabFaultInjector) => (() => void) | undefined) | undefined;
+  watch?: ((group: SimRaftGroup) => (() => void) | undefined) | undefined;
   observer?: RunObserver | undefined;
 }
 
@@ -51,24 +48,27 @@ export async function runConsensusExperiment(
 ): Promise<ExperimentRunOutcome> {
   const { world, variant, seed } = run;
   const group = groupFor(run, { rules, host, core });
-  const planned = generateTimedFaults(world, seed);
   const links = new ExperimentLinks(world, seed);
   const work = world.work && new ProcessWork(group.world, world.work, [...group.nodes.keys()]);
   group.network.work = work;
-  const faults = new LabFaultInjector(group, world, links);
+  // The network numbers members as it first meets them, and link conditions number them by name.
+  for (const id of group.nodes.keys()) group.network.place(id);
+  group.network.conditions = links;
+  const faults = new FaultInjector<TimedFault>(createGroupFaultTarget(group, links));
+  faults.onHit = hashFaultsOfGroup(group, world.durationMs);
   const load = new RaftGroupLoadGenerator(group, world, links);
   const meter = new ConsensusMeter(observeRaftGroup(group), run, work);
   if (world.leader !== undefined && core === undefined) handOverTo(world.leader, group, world.warmupMs);
-  const after = host.watch?.(group, faults);
+  const after = host.watch?.(group);
   const observer = host.observer?.(observeRaftGroup(group), world.warmupMs);
-  faults.onFault = (text) => observer?.fault(text);
+  faults.onBegin = (fault) => observer?.fault(describePlayedFault(fault));
   // Members start at different times, because members with equal waits would never elect a leader.
   for (const [place, id] of [...group.nodes.keys()].entries())
     group.world.after(deterministicLinkRandom(seed, place, 0) * (world.warmupMs / 4), () => group.start(id));
   const endMs = world.warmupMs + world.durationMs;
   group.world.after(world.warmupMs, () => {
     meter.begin();
-    faults.start(planned);
+    faults.start(generateTimedFaults(world, seed));
     load.start(world, seed);
   });
   let isOver = false;
@@ -89,19 +89,21 @@ export async function runConsensusExperiment(
   const clients = load.log.measures();
   const [ending, why] = endingOf(group, consensus.values['leaderlessMs']! >= world.durationMs);
   const { leaders } = consensus;
+  const injected = measureFaults(faults, world.warmupMs);
   return {
     ending,
     why,
     ...consensus,
     ...clients,
-    values: { ...consensus.values, ...clients.values, missedFaults: faults.missed, idleFaults: faults.idle },
+    values: { ...consensus.values, ...clients.values, ...injected.values },
+actedFaults: injected.actedFaults,
     samples: { ...consensus.samples, ...clients.samples },
-    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: faults.acted, leaders }),
-    adaptations: { ...consensus.adaptations, ...(faults.earlyReturns > 0 && { earlyReturns: faults.earlyReturns }) },
+    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: injected.timeline, leaders }),
+    adaptations: { ...consensus.adaptations, ...injected.adaptations },
     variant: variant.name,
     seed,
     virtualMs: Math.round(group.world.nowMs()),
-    worldHash: hashOf(world, seed, planned),
+    worldHash: hashOf(world, seed),
     traceHash: group.trace.digest(),
   };
 }
@@ -151,9 +153,9 @@ function endingOf(group: SimRaftGroup, isLeaderless: boolean): [ExperimentRunEnd
   return ['measured', []];
 }
 
-function hashOf(world: ExperimentWorld, seed: number, planned: readonly TimedFault[]): string {
+function hashOf(world: ExperimentWorld, seed: number): string {
   const trace = createEventTraceHash();
-  trace.text(JSON.stringify(planned));
+  trace.text(timedFaultsAsText(world, seed));
   for (const { atMs, key, member, kind } of generateLoadRequests(world, seed)) {
     trace.number(atMs);
     trace.text(`${kind} ${key} ${member}`);

@@ -4,17 +4,18 @@
  * Read next: sites/sites.ts (the clusters), nodes-run.ts (the same for one cluster).
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
+import { generateTimedFaults, type TimedFault, timedFaultsAsText } from '#src/lab/chance.ts';
 import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import { FaultScheduler } from '#src/sim/engine.ts';
+import { measureFaults } from '#src/lab/fault-measures.ts';
+import { FaultInjector } from '#src/sim/fault-injector.ts';
 import type { SimNode } from '#src/sim/node.ts';
 import { FederationInvariantChecks } from '#src/sim/sites/rules.ts';
 import { SimFederationUsers } from '#src/sim/sites/users.ts';
-import { beginSiteFault, type SiteFaultKind } from '#src/sim/sites/site-faults.ts';
 import { type SimSite, SimSites } from '#src/sim/sites/sites.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
 import { endingOfFullNodeRun } from './nodes-run.ts';
 import { type PodMeterNodes, RunningPodMeter } from './running-pods.ts';
+import { createSiteFaultTarget } from './site-target.ts';
 
 const SETTLED_MS = 60_000;
 const DYNAMIC = { weightPreference: { dynamicWeight: 'AvailableReplicas' } };
@@ -50,15 +51,21 @@ export async function runFederationExperiment(run: ExperimentRun, host: SitesHos
   });
   const rules = new FederationInvariantChecks({ sites, shop });
   const isolated = new Set<SimSite>();
-  let idleFaults = 0;
-  const faults = new FaultScheduler<TimedFault>(sites.world, {
-    begin(fault) {
-      if (isIdle(sites, fault)) idleFaults += 1;
-      return begin({ sites, rules, isolated }, fault);
-    },
-  });
+  const faults = new FaultInjector<TimedFault>(createSiteFaultTarget(sites));
+  const noteLostSites = (): void => {
+    isolated.clear();
+    for (const site of sites.all) {
+      if (faults.isUnder(site.name, 'isolate')) isolated.add(site);
+      if (isolated.has(site) || faults.isUnder(site.name, 'power')) sites.lost.add(site);
+      else rules.returned(site);
+    }
+  };
+  faults.onEnd = noteLostSites;
+  faults.onBegin = () => {
+    rules.disturbed();
+    noteLostSites();
+  };
   const pods = new RunningPodMeter(hostsIn(sites, isolated), world.pods.replicas);
-  const planned = generateTimedFaults(world, seed);
   let beganMs = 0;
   await sites.play(async () => {
     await sites.form();
@@ -69,19 +76,21 @@ export async function runFederationExperiment(run: ExperimentRun, host: SitesHos
     await sites.pass(world.warmupMs);
     beganMs = sites.world.nowMs();
     pods.begin();
-    faults.start(planned);
+    faults.start(generateTimedFaults(world, seed));
     await sites.pass(world.durationMs);
   });
   pods.end();
   const [ending, why] = endingOfFullNodeRun(sites.violations);
   const trace = createEventTraceHash();
-  trace.text(JSON.stringify(planned));
+  trace.text(timedFaultsAsText(world, seed));
+const { values, actedFaults } = measureFaults(faults, beganMs);
   return {
     variant: variant.name,
     seed,
     ending,
     why,
-    values: { ...pods.values(), idleFaults },
+    values: { ...pods.values(), idleFaults: values.idleFaults },
+actedFaults,
     samples: { replacedMs: pods.replacedMs },
     gaps: pods.gaps.map(([fromMs, toMs]) => [fromMs - beganMs, toMs - beganMs]),
     virtualMs: Math.round(sites.world.nowMs()),
@@ -99,31 +108,3 @@ const hostsIn = (sites: SimSites, isolated: ReadonlySet<SimSite>): PodMeterNodes
     isCutOff: (node: SimNode) => isolated.has(siteOf.get(node)!),
   };
 };
-
-const hitBy = ({ all }: SimSites, { victims }: TimedFault): readonly SimSite[] =>
-  victims.includes('all') ? all : all.filter(({ name }) => victims.includes(name));
-
-/** Returns true if the fault would have no effect, because its victims are already down. */
-const isIdle = (sites: SimSites, fault: TimedFault): boolean =>
-  (fault.kind === 'power' || fault.kind === 'kill') &&
-  hitBy(sites, fault).every(({ cluster }) => cluster.nodes.every(({ process }) => process === undefined));
-
-function begin(
-  { sites, rules, isolated }: { sites: SimSites; rules: FederationInvariantChecks; isolated: Set<SimSite> },
-  fault: TimedFault,
-): () => void {
-  const { kind, amount } = fault;
-  const hit = hitBy(sites, fault);
-  const isLoss = kind === 'isolate' || kind === 'power';
-  rules.disturbed();
-  for (const site of isLoss ? hit : []) rules.disturbed(site);
-  if (kind === 'isolate') for (const site of hit) isolated.add(site);
-  const end = beginSiteFault(sites, { kind: kind as SiteFaultKind, sites: hit, amount });
-  return () => {
-    end();
-    for (const site of hit) {
-      isolated.delete(site);
-      rules.returned(site);
-    }
-  };
-}

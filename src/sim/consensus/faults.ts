@@ -23,7 +23,7 @@ export class RaftGroupFaultInjector {
   readonly #group: SimRaftGroup;
   readonly #links: RaftGroupNetworkFaults;
   readonly #machines: SimHostMachineFaults;
-  readonly #members: MemberFaults;
+  readonly #members: RaftMemberFaults;
   readonly #lostWrites: LostWrites;
   readonly #stops: Stops;
   readonly #script: readonly RecordedSimFault[] | undefined;
@@ -50,7 +50,7 @@ export class RaftGroupFaultInjector {
     this.#links = new RaftGroupNetworkFaults(group);
     this.#rot = new CorruptionFaults(group, this.#links, () => this.#faults.isOn);
     this.#machines = new SimHostMachineFaults(group, this.#rot);
-    this.#members = new MemberFaults(group);
+    this.#members = new RaftMemberFaults(group);
     this.#lostWrites = new LostWrites(group, () => this.#faults.isOn);
     this.#stops = new Stops(group);
     this.#script = script;
@@ -234,7 +234,7 @@ const promoteDeadlineMs = 3000;
 const removedLivesMs = 2000;
 
 /** Changes the members, leader and addresses of the Raft group while other faults happen. */
-class MemberFaults {
+export class RaftMemberFaults {
   readonly #group: SimRaftGroup;
 
   constructor(group: SimRaftGroup) {

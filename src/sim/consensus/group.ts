@@ -193,11 +193,12 @@ export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState
 
   start(id: NodeId): void {
     const node = this.nodes.get(id);
-    if (!node || node.process || node.retired) return;
+    if (!node || node.process || node.retired || this.keptDown.has(id)) return;
     node.incarnations += 1;
     this.trace.text(`start ${id}`);
     const process = this.#spawn(node);
     node.process = process;
+    this.onSpawn?.(id);
     this.load(id);
     this.#create(node, process).then(
       (replica) => {

@@ -219,7 +219,7 @@ export class MultiSiteSimRun {
       this.#sites.story.tell(`── ${describeFault(kind, site, amount)} ──`);
       if (isLost) this.#rules.disturbed(site);
       if (kind === 'power' || kind === 'kill') this.#down.add(site);
-      const end = beginSiteFault(this.#sites, { kind, sites: [site], amount });
+      const end = beginSiteFault(this.#sites, { kind, site, amount });
       await this.#sites.pass(shortMs);
       if (isLost && isLong) await this.#takenOver(site);
       this.#sites.story.tell(`── ${site.name} is back ──`);

@@ -1,5 +1,5 @@
 /**
- * Faults of whole sites, which the simulator draws (run.ts) and experiments plan (lab/sites-run.ts). They have the names of the faults of
+ * Faults of whole sites, which the simulator draws (run.ts). They have the names of the faults of
  * nodes (src/sim/fault-kinds.ts), with a site as the victim.
  */
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
@@ -7,27 +7,19 @@ import { beginNodeFault } from '../node-faults.ts';
 import type { SimNode } from '../node.ts';
 import type { SimSite, SimSites } from './sites.ts';
 
+/** The faults that an experiment can plan for sites. The simulator draws no `cut`. */
 export const SITE_FAULTS = ['isolate', 'power', 'kill', 'cut', 'slow-link'] as const satisfies InjectedFaultKind[];
-export type SiteFaultKind = (typeof SITE_FAULTS)[number];
+export type SiteFaultKind = Exclude<(typeof SITE_FAULTS)[number], 'cut'>;
 
 export interface SiteFault {
   kind: SiteFaultKind;
-  /** The victims. A `cut` has two sites, which cannot reach each other. */
-  sites: readonly SimSite[];
+  site: SimSite;
   /** For `slow-link`: the delay added in each direction, in ms. */
   amount?: number;
 }
 
 /** Begins a site fault and returns a function that ends it. */
-export function beginSiteFault(sites: SimSites, { kind, sites: victims, amount = 0 }: SiteFault): () => void {
-  const ends =
-    kind === 'cut' ? [cutBetween(sites, victims)] : victims.map((site) => begin(sites, kind, { site, amount }));
-  return () => {
-    for (const end of ends) end();
-  };
-}
-
-function begin(sites: SimSites, kind: SiteFaultKind, { site, amount }: { site: SimSite; amount: number }): () => void {
+export function beginSiteFault(sites: SimSites, { kind, site, amount = 0 }: SiteFault): () => void {
   const { cluster } = site;
   if (kind === 'isolate') return cutWays(sites, sites.placesOf(site), sites.placesBeyond(site));
   if (kind === 'slow-link') {
@@ -39,11 +31,6 @@ function begin(sites: SimSites, kind: SiteFaultKind, { site, amount }: { site: S
     for (const { name } of cluster.nodes) cluster.start(name);
   };
 }
-
-const cutBetween = (sites: SimSites, [one, other]: readonly SimSite[]): (() => void) =>
-  one === undefined || other === undefined
-    ? () => undefined
-    : cutWays(sites, sites.placesOf(one), sites.placesOf(other));
 
 function cutWays({ network }: SimSites, near: readonly string[], far: readonly string[]): () => void {
   const ways = near.flatMap((a) => far.map((b) => [a, b] as const));

@@ -27,7 +27,7 @@ import { createPrng, createSimRandom, type Prng } from '../random.ts';
 import { SimRunNarrative } from './story.ts';
 
 const FEDERATION_PATH = '/cluster/v1/federation';
-const WITNESS = 'witness';
+export const SIM_WITNESS = 'witness';
 const WITNESS_HOST = '10.255.0.1';
 /**
  * The second byte of the first cluster's Pod range; each further cluster gets the next number. Real clusters may use
@@ -171,7 +171,7 @@ export class SimSites extends SimRunner<Promise<boolean>> {
   }
 
   placesBeyond(site: SimSite): string[] {
-    return [...this.all.filter((other) => other !== site).flatMap((other) => this.placesOf(other)), WITNESS];
+    return [...this.all.filter((other) => other !== site).flatMap((other) => this.placesOf(other)), SIM_WITNESS];
   }
 
   /** Sets the latency of all links between a site and the others; undefined restores the initial latency. */
@@ -213,23 +213,23 @@ export class SimSites extends SimRunner<Promise<boolean>> {
   }
 
   #startWitness(invitation: string): Promise<FederationWitness> {
-    const prng = this.prng.fork(WITNESS);
+    const prng = this.prng.fork(SIM_WITNESS);
     const clock = this.world.clock();
     const { network, http } = this.#ground;
-    const transport = network.of(WITNESS, clock, WITNESS_HOST);
+    const transport = network.of(SIM_WITNESS, clock, WITNESS_HOST);
     const times = this.all[0]!.cluster.nodes[0]!.config.times as FederationTimes;
     return startFederationWitness({
       ports: {
         clock,
         transport,
-        http: http.of(WITNESS),
+        http: http.of(SIM_WITNESS),
         disk: createSimDisk({ clock, prng: prng.fork('disk') }),
         log: createSimLog(clock),
         random: createSimRandom(prng.fork('random')),
         crypto: createSimCrypto({ clock, prng: prng.fork('crypto') }),
       },
       invitation,
-      as: WITNESS,
+      as: SIM_WITNESS,
       place: {},
       release: formatKontikiVersion(undefined),
       times,

@@ -1,0 +1,17 @@
+/** Turns the faults that a run has played into parts of its outcome, in the same way on every tier and target. Pure. */
+import { describePlayedFault, type FaultInjector, type PlayedFault } from '#src/sim/fault-injector.ts';
+import type { TimedFault } from './chance.ts';
+
+/** `beganMs` is the time of the target's clock at which the load began. */
+export function measureFaults({ played, earlyReturns }: FaultInjector<TimedFault>, beganMs: number) {
+  const having = (effect: PlayedFault['effect']) => played.filter((fault) => fault.effect === effect);
+  return {
+    values: { missedFaults: having('missed').length, idleFaults: having('idle').length },
+    actedFaults: [...new Set(having('acted').map(({ order }) => order.entry))],
+    adaptations: earlyReturns > 0 ? { earlyReturns } : {},
+    timeline: played.flatMap((fault) => {
+      const fromMs = fault.atMs - beganMs;
+      return fault.effect === 'missed' ? [] : { fromMs, toMs: fromMs + fault.order.lastsMs, label: describePlayedFault(fault) };
+    }),
+  };
+}
