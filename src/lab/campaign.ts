@@ -1,7 +1,7 @@
 /**
  * Schedules the runs of an experiment: first the safety runs with random faults, then each seed with every variant, so
- * that paired results are complete early. A variant that has failed gets no more runs. Workers request the next run;
- * this file does not manage processes. Results include only the runs that a single worker would have executed, so they
+ * that paired results are complete early. A variant that has failed gets no more runs, unless the file accepts that.
+ * Workers request the next run; this file does not manage processes. Results include only the runs that a single worker would have executed, so they
  * do not depend on the number or speed of workers.
  */
 import { Fault } from '#src/base/fault.ts';
@@ -12,6 +12,7 @@ import {
   type LabVariant,
   worldOfVariant,
 } from './experiment.ts';
+import { isAcceptedFailure } from './failed-runs.ts';
 import {
   LEADERLESS_RUNS_MAX,
   measuredOutcomesOf,
@@ -52,7 +53,7 @@ export class ExperimentCampaign {
     this.experiment = experiment;
     this.precision = precision;
     const { variants, seeds, safety } = experiment;
-    this.total = variants.reduce((sum, one) => sum + huntsOf(one, safety.count) + seeds.count, 0);
+    this.total = variants.reduce((sum, one) => sum + countSafetyRuns(one, safety.count) + seeds.count, 0);
     this.#runs = runsOf(experiment);
   }
 
@@ -88,12 +89,11 @@ export class ExperimentCampaign {
   done(played: ExperimentRunOutcome): void {
     const outcome = withTimelineOfFirstSeed(played, this.experiment);
     this.outcomes.push(outcome);
-    this.#verdicts.add(outcome);
+    this.#verdicts.add(outcome, this.experiment);
     const found = this.#open.filter(
       ({ run, outcome: had }) => had === undefined && run.variant.name === outcome.variant && run.seed === outcome.seed,
     );
-    // The outcome of a safety run that never started lacks `isHunt`, so fall back to the first match.
-    const its = found.find(({ run }) => (run.hunt !== undefined) === (outcome.isHunt === true)) ?? found[0];
+    const its = found.find(({ run }) => (run.hunt !== undefined) === (outcome.isHunt === true));
     if (its !== undefined) its.outcome = outcome;
     this.#count();
   }
@@ -109,7 +109,7 @@ export class ExperimentCampaign {
       this.#open.shift();
       if (this.#countedVerdicts.isAgainst(run.variant.name)) continue;
       this.#counted.push(outcome);
-      this.#countedVerdicts.add(outcome);
+      this.#countedVerdicts.add(outcome, this.experiment);
       if (this.precision === 0 || run.hunt !== undefined || !this.#isLastOf(run) || !this.#isKnown()) continue;
       this.#isOver = true;
       this.#open.length = 0;
@@ -140,27 +140,31 @@ export class ExperimentCampaign {
   }
 }
 
-/** Decides which variants have failed, either through one failed run or through too many leaderless runs. */
+/** Decides which variants get no more runs: after one that failed, or several that had no leader or could not be played. */
 class Verdicts {
   readonly #counts = new Map<string, number>();
+  readonly #ended = new Set<string>();
 
   isAgainst(variant: string): boolean {
-    return (this.#counts.get(variant) ?? 0) >= LEADERLESS_RUNS_MAX;
+    return this.#ended.has(variant);
   }
 
-  add({ variant, ending }: ExperimentRunOutcome): void {
-    if (ending === 'measured') return;
-    this.#counts.set(variant, ending === 'leaderless' ? (this.#counts.get(variant) ?? 0) + 1 : LEADERLESS_RUNS_MAX);
+  add(outcome: ExperimentRunOutcome, experiment: Experiment): void {
+    const { variant, ending } = outcome;
+    if (ending === 'measured' || isAcceptedFailure(experiment, outcome)) return;
+    const count = (this.#counts.get(`${ending} ${variant}`) ?? 0) + 1;
+    this.#counts.set(`${ending} ${variant}`, count);
+    if (count >= (ending === 'leaderless' || ending === 'not-started' ? LEADERLESS_RUNS_MAX : 1)) this.#ended.add(variant);
   }
 }
 
 function* runsOf(experiment: Experiment): Generator<ExperimentRun, void, void> {
   const { variants, seeds, safety } = experiment;
   const { tier, profile } = safety;
-  const most = Math.max(...variants.map((one) => huntsOf(one, safety.count)));
+  const most = Math.max(...variants.map((one) => countSafetyRuns(one, safety.count)));
   for (let i = 0; i < most; i += 1)
     for (const variant of variants)
-      if (i < huntsOf(variant, safety.count))
+      if (i < countSafetyRuns(variant, safety.count))
         yield { ...worldAndVariantOf(experiment, variant), seed: safety.first + i, hunt: { tier, profile } };
   for (let i = 0; i < seeds.count; i += 1)
     for (const variant of variants) yield { ...worldAndVariantOf(experiment, variant), seed: seeds.first + i };
@@ -178,6 +182,6 @@ export function worldAndVariantOf(
   return { world: worldOfVariant(experiment, variant), variant: rest };
 }
 
-function huntsOf({ rules, core, mutations }: LabVariant, count: number | undefined): number {
+export function countSafetyRuns({ rules, core, mutations }: LabVariant, count: number | undefined): number {
   return count ?? (rules !== undefined || core !== undefined || mutations.length > 0 ? HUNTS : 0);
 }

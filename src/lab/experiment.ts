@@ -8,6 +8,7 @@
  */
 import type { ConsensusCoreChoice } from '#src/sim/cores/core.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
+import type { RunCheckCounts } from '#src/sim/run-checks.ts';
 import type { RunTimeline } from './timeline-data.ts';
 import type { Waterfall } from './waterfall/waterfall.ts';
 import type { WorkCosts } from '#src/sim/work-costs.ts';
@@ -267,6 +268,8 @@ export interface Experiment {
   /** Measures that are shown first, in this order. */
   measures: string[];
   expectations: ExperimentExpectation[];
+  /** The causes of known findings. */
+  accept?: string[];
 }
 
 /** One run of an experiment: one variant with one seed. */
@@ -280,8 +283,8 @@ export interface ExperimentRun {
 
 /**
  * How a run ended. Only `measured` runs enter the statistics. `unsafe`: the run violated a safety property. `stuck`:
- * there was no progress although all faults had ended. `not-started`: the nodes never ran, or not under the
- * experiment's faults, which says nothing about the variant.
+ * there was no progress although all faults had ended. `not-started`: the run could not be played as the file
+ * says, or not to its end, which says nothing about the variant.
  */
 export type ExperimentRunEnding =
   | 'measured'
@@ -329,6 +332,13 @@ export interface ExperimentRunOutcome {
   throughput?: { writes: number[]; reads: number[] };
   /** The indexes of the entries of `faults` that have acted. Results of 0.7.0 and before lack it. */
   actedFaults?: number[];
+  /** How often each check has applied, and the parts that were models. Results of 0.7.0 and before lack both. */
+  checks?: RunCheckCounts;
+  models?: string[];
+  /** For `broken-rule`: a module or a data file of the experiment could not be loaded. */
+  isMistake?: true;
+  /** In merged results: the name that the variant has in its file. */
+  variantInFile?: string;
   /** What made the run differ from its settings. */
   adaptations?: ExperimentRunAdaptations;
   virtualMs: number;

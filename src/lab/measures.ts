@@ -204,7 +204,7 @@ export const MEASURE_NEEDS: Readonly<Record<string, string>> = Object.fromEntrie
   ),
   ...needing("'tier: nodes', in the simulator", 'freeNodes createdPods excessPods'),
   ...needing("'pods.rollouts' in 'tier: nodes'", 'rolloutMs unfinishedRollouts'),
-  ...needing("'pods.starts' in 'tier: nodes'", 'podStartMs unfinishedStarts'),
+  ...needing("'pods.starts' in 'tier: nodes', with the room and the time to finish", 'podStartMs unfinishedStarts'),
   ...needing(
     "'pods.waterfall' in 'tier: nodes'",
     'firstTrafficMs storedMs storedShare trafficCommits missingWaterfalls',

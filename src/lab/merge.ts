@@ -33,13 +33,11 @@ export function mergeExperimentResults(
       return variant === undefined ? [] : [{ ...variant, name: named(name, variant.name), factors: {} }];
     }),
   ).flat();
-  // Drop `origin`, because each input has its own.
-  const { origin: _origin, planned: _planned, ...common } = first.results;
   return {
-    ...common,
+    version: first.results.version,
     experiment: { ...experiment, variants, expectations: [] },
     outcomes: all.flatMap(({ name, results }) =>
-      results.outcomes.map((one) => ({ ...one, variant: named(name, one.variant) })),
+      results.outcomes.map((one) => ({ ...one, variant: named(name, one.variant), variantInFile: one.variantInFile ?? one.variant })),
     ),
     cases: Object.assign(
       {},

@@ -1,5 +1,7 @@
 /** Reads an experiment's file (docs/laboratory.md), with the allowed values and the default of each field. */
 import type { ConsensusCoreChoice } from '#src/sim/cores/core.ts';
+import { LEADER_FAULTS } from '#src/sim/fault-injector.ts';
+import { countSafetyRuns } from './campaign.ts';
 import { agentNames, EXPERIMENT_RUN_REQUESTS_MAX, memberOrSiteNames } from './chance.ts';
 import {
   type ClientLoadSpec,
@@ -17,12 +19,14 @@ import {
   type SafetyRunSpec,
   type SchedulerWorkloadSpec,
 } from './experiment.ts';
+import { FieldEffects } from './field-effects.ts';
 import { type YamlField, YamlSource } from './fields.ts';
 import { EXPERIMENT_MEASURES } from './measures.ts';
 import { DELAY_MS_MAX, locatedFile, readNetwork } from './read-network.ts';
 import { faultsOfTier, type LabCapabilities, rejectOtherSimTierFields } from './tiers.ts';
 import { rejectWhatCannotAct } from './variant-limits.ts';
 import { FITTED_WORK_COSTS, type WorkCosts } from '#src/sim/work-costs.ts';
+import { readAcceptedCauses } from './verdict/accept.ts';
 
 const MEMBERS_MAX = 9;
 const AGENTS_MAX = 20;
@@ -33,8 +37,8 @@ const SEEDS_MAX = 1_000_000;
 const VARIANTS_MAX = 400;
 const TODAY = 'today';
 export const DEFAULT_SYNC_MS = 0.5;
-export const DEFAULT_DURATION_MS = 10_000;
-export const WARMUP_MS_MIN = 1000;
+const DEFAULT_DURATION_MS = 10_000;
+const WARMUP_MS_MIN = 1000;
 
 /**
  * The fields that describe an experiment's simulated conditions. Each can be varied, and so can their subfields, such
@@ -81,13 +85,15 @@ export function readExperiment(path: string, text: string, subject: LabCapabilit
     'seeds',
     'measures',
     'expect',
+    'accept',
   ]);
   const drafts = variantsOf(top, subject);
   const tier = top.tier.choice(EXPERIMENT_TIERS, 'consensus');
   rejectOtherSimTierFields(top, tier, subject);
   const plain = drafts.map(({ varied: _varied, ...variant }) => variant);
+  const effects = new FieldEffects();
   const read = (fields: WorldFields, isPlayed = true): ExperimentWorld =>
-    worldFrom(fields, { tier, variants: plain, subject, isPlayed });
+    worldFrom(fields, { tier, variants: plain, subject, isPlayed, effects: isPlayed ? effects : new FieldEffects() });
   const world = read(
     top,
     drafts.some(({ varied }) => varied.length === 0),
@@ -102,11 +108,13 @@ export function readExperiment(path: string, text: string, subject: LabCapabilit
     question: top.question.text(''),
     world,
     variants,
-    safety: huntOf(top.safety),
+    safety: huntOf(top.safety, { tier, variants }),
     seeds: seedsOf(top.seeds),
     measures: top.measures.items().map((field) => measureOf(field)),
     expectations: top.expect.items().map((field) => expectationOf(field, variants)),
+    accept: readAcceptedCauses(top.accept),
   };
+  effects.refuseIdle();
   rejectWhatCannotAct(experiment, top);
   source.end();
   return experiment;
@@ -119,7 +127,8 @@ function worldFrom(
     variants,
     subject,
     isPlayed,
-  }: { tier: ExperimentWorld['tier']; variants: readonly LabVariant[]; subject: LabCapabilities; isPlayed: boolean },
+    effects,
+  }: { tier: ExperimentWorld['tier']; variants: readonly LabVariant[]; subject: LabCapabilities; isPlayed: boolean; effects: FieldEffects },
 ): ExperimentWorld {
   const members = top.members.number(3, { min: 1, max: MEMBERS_MAX, whole: true });
   const sites = tier === 'federation' ? { sites: readSites(top.sites) } : {};
@@ -127,21 +136,22 @@ function worldFrom(
   const agents = top.agents.number(0, { min: 0, max: AGENTS_MAX, whole: true });
   const nodes = [...names, ...agentNames({ agents })];
   const work = workOf(top.work);
+  const durationMs = top.duration.duration(DEFAULT_DURATION_MS, { minMs: 1, maxMs: DURATION_MS_MAX });
   const world: ExperimentWorld = {
     tier,
     pods: podsOf(top.pods, tier),
     members,
     ...(agents > 0 && { agents }),
     ...(top.leader.isGiven ? { leader: top.leader.choice(names, names[0] ?? 'n1') } : {}),
-    ...(tier === 'scheduler' ? { workload: workloadOf(top.workload, subject) } : {}),
+    ...(tier === 'scheduler' ? { workload: workloadOf(top.workload, subject, effects) } : {}),
     ...sites,
     network: readNetwork(top, { names: nodes, tier, subject, isPlayed }),
     disk: { syncMs: top.disk.fields(['sync']).sync.duration(DEFAULT_SYNC_MS, { maxMs: 60_000 }) },
     ...(work && { work }),
-    load: loadOf(top.load, names),
-    faults: top.faults.items().map((field) => faultOf(field, nodes, { tier, subject })),
+    load: loadOf(top.load, names, effects),
+    faults: top.faults.items().map((field) => faultOf(field, nodes, { tier, subject, durationMs, effects })),
     warmupMs: top.warmup.duration(warmupFor(variants), { maxMs: DURATION_MS_MAX }),
-    durationMs: top.duration.duration(DEFAULT_DURATION_MS, { minMs: 1, maxMs: DURATION_MS_MAX }),
+    durationMs,
   };
   const requests = ((world.load.writesPerSecond + world.load.readsPerSecond) * world.durationMs) / 1000;
   if (requests > EXPERIMENT_RUN_REQUESTS_MAX)
@@ -170,15 +180,17 @@ const isOfWorld = (path: string): boolean => {
   return (WORLD_FIELDS as readonly string[]).includes(name) && (part === undefined || PARTED.includes(name));
 };
 
-function workloadOf(field: YamlField, subject: LabCapabilities): SchedulerWorkloadSpec {
+function workloadOf(field: YamlField, subject: LabCapabilities, effects: FieldEffects): SchedulerWorkloadSpec {
   const { pods, nodes, order, ask } = field.fields(['pods', 'nodes', 'order', 'ask']);
   const file = (one: YamlField): string => locatedFile(one, subject) ?? '';
   if (pods.isGiven !== nodes.isGiven)
     field.fail("needs both files, 'pods' and 'nodes', or neither: then they are drawn");
+  const chosen = order.choice(['arrival', 'random'], pods.isGiven ? 'arrival' : 'random');
+  effects.note(ask, chosen === 'random', "is only for 'order: random'; leave it out");
   return {
     ...(pods.isGiven ? { pods: file(pods) } : {}),
     ...(nodes.isGiven ? { nodes: file(nodes) } : {}),
-    order: order.choice(['arrival', 'random'], pods.isGiven ? 'arrival' : 'random'),
+    order: chosen,
     ask: ask.number(1, { min: 0.01, max: 10 }),
   };
 }
@@ -230,7 +242,7 @@ function warmupFor(variants: readonly LabVariant[]): number {
 
 const WAITING_CLIENTS_MAX = 1000;
 
-function loadOf(field: YamlField, names: readonly string[]): ClientLoadSpec {
+function loadOf(field: YamlField, names: readonly string[], effects: FieldEffects): ClientLoadSpec {
   const load = field.fields([
     'writesPerSecond',
     'readsPerSecond',
@@ -249,9 +261,15 @@ function loadOf(field: YamlField, names: readonly string[]): ClientLoadSpec {
   if (load.think.isGiven && !load.writers.isGiven && !load.readers.isGiven)
     load.think.refuse("is the pause of 'writers' and 'readers', and there are none");
   const rate = { min: 0, max: 100_000 };
+  const writesPerSecond = load.writesPerSecond.number(0, rate);
+  const readsPerSecond = load.readsPerSecond.number(0, rate);
+  const [writes, reads] = [writesPerSecond + writers > 0, readsPerSecond + readers > 0];
+  effects.note(load.reads, reads, "is for reads, and there are none; set 'readsPerSecond' or 'readers'");
+  effects.note(load.valueBytes, writes, "is for writes, and there are none; set 'writesPerSecond' or 'writers'");
+  for (const one of [load.keys, load.via]) effects.note(one, writes || reads, "is for requests, and there are none; set 'writesPerSecond'");
   return {
-    writesPerSecond: load.writesPerSecond.number(0, rate),
-    readsPerSecond: load.readsPerSecond.number(0, rate),
+    writesPerSecond,
+    readsPerSecond,
     reads: load.reads.choice(['linearizable', 'local'], 'linearizable'),
     valueBytes: load.valueBytes.number(100, { min: 0, max: 1_000_000, whole: true }),
     keys: load.keys.number(10, { min: 1, max: 10_000, whole: true }),
@@ -260,11 +278,17 @@ function loadOf(field: YamlField, names: readonly string[]): ClientLoadSpec {
   };
 }
 
+const FAULTS_WITH_OPTION: Record<'for' | 'by' | 'loss', readonly string[]> = {
+  for: EXPERIMENT_FAULTS.filter((kind) => kind !== 'clock-jump' && kind !== 'transfer' && kind !== 'remove'),
+  by: ['slow-link', 'slow-disk', 'clock-jump'],
+  loss: ['lossy-link'],
+};
+
 /** Reads one fault: `kill: leader`, or `draw: [kill, pause]` with `whom`, and its times. */
 function faultOf(
   field: YamlField,
   own: readonly string[],
-  { tier, subject }: { tier: ExperimentWorld['tier']; subject: LabCapabilities },
+  { tier, subject, durationMs, effects }: { tier: ExperimentWorld['tier']; subject: LabCapabilities; durationMs: number; effects: FieldEffects },
 ): FaultTimelineEntry {
   const members = tier === 'federation' ? own : ['leader', 'follower', ...own];
   const fault = field.fields(['at', 'every', 'for', 'by', 'loss', 'draw', 'whom', ...EXPERIMENT_FAULTS]);
@@ -279,27 +303,40 @@ function faultOf(
   for (const one of named) if (!possible.includes(one)) fault[one].refuse(foreign);
   for (const one of drawn) if (!possible.includes(one)) fault.draw.fail(`has '${one}', which ${foreign}`);
   const [kind] = named;
+  const kinds = kind === undefined ? drawn : [kind];
   const whom = kind === undefined ? fault.whom : fault[kind];
-  const names = kind === 'bridge' ? ['any', ...own] : ['any', 'all', ...members];
+  const names = kinds.includes('bridge') ? ['any', ...own] : ['any', 'all', ...members];
   const groups = kind === 'split' ? groupsOf(whom, own) : [];
   const victims = kind === 'split' ? [] : whom.items().map((one) => one.choice(names, 'any'));
   if (drawn.includes('split'))
     field.fail("cannot draw 'split', which names groups; draw 'bridge', or write it as 'split: …'");
-  if (kind === 'bridge' && victims.length !== 1)
+  if (kinds.includes('bridge') && whom.isGiven && victims.length !== 1)
     whom.fail(`is ${whom.told}; it must name one, which reaches all others`);
-  if (kind === 'cut' && victims.length !== 2)
+  if (kinds.includes('cut') && victims.length !== 2)
     whom.fail(`is ${whom.told}; it must name two, as [${members.slice(0, 2).join(', ')}]`);
   const everyMs = fault.every.isGiven ? fault.every.duration(1000, { minMs: 1, maxMs: DURATION_MS_MAX }) : undefined;
   // The default duration of a periodic fault is shortened, because a fault as long as its period would leave no room to
   // randomize its start.
   const lastsMs = everyMs !== undefined && everyMs <= LASTS_MS ? everyMs / 2 : LASTS_MS;
   const awaitsSuccessor = !fault.for.isGiven && victims.includes('leader');
-  const lossy = kind === 'lossy-link' || drawn.includes('lossy-link');
+  const lossy = kinds.includes('lossy-link');
+  if (lossy && kinds.some((one) => FAULTS_WITH_OPTION.by.includes(one)))
+    fault.draw.fail("cannot mix 'lossy-link' with a fault that takes 'by'; give each an entry of its own");
+  if (kind !== undefined && LEADER_FAULTS.includes(kind) && victims.some((one) => one !== 'leader' && one !== 'any'))
+    whom.fail(`is ${whom.told}; this fault always hits the leader, so write '${kind}: leader'`);
+  for (const option of ['for', 'by', 'loss'] as const) {
+    const takers = FAULTS_WITH_OPTION[option];
+    effects.note(fault[option], kinds.some((one) => takers.includes(one)), `is not for ${kinds.join(' or ')}, only for ${takers.join(', ')}; leave it out`);
+  }
+  effects.note(fault.whom, kind === undefined, `is only for 'draw'; '${kind}' names its victims itself`);
+  const atMs = fault.at.duration(0, { maxMs: DURATION_MS_MAX });
+  const isInTime = atMs < durationMs && atMs + (everyMs ?? 0) <= durationMs;
+  effects.note(field, isInTime, `never happens: a run is over after ${durationMs} ms; lower 'at' or 'every', or raise 'duration'`);
   return {
-    kinds: kind === undefined ? drawn : [kind],
+    kinds,
     victims: victims.length > 0 ? victims : ['any'],
     ...(groups.length > 0 ? { groups } : {}),
-    atMs: fault.at.duration(0, { maxMs: DURATION_MS_MAX }),
+    atMs,
     ...(everyMs === undefined ? {} : { everyMs }),
     lastsMs: fault.for.duration(lastsMs, { maxMs: DURATION_MS_MAX }),
     ...(awaitsSuccessor && { awaitsSuccessor }),
@@ -330,13 +367,18 @@ function seedsOf(field: YamlField): Experiment['seeds'] {
   return { first: 1, count: field.number(20, { min: 0, max: SEEDS_MAX, whole: true }) };
 }
 
-function huntOf(field: YamlField): SafetyRunSpec {
+function huntOf(field: YamlField, { tier, variants }: { tier: ExperimentWorld['tier']; variants: readonly LabVariant[] }): SafetyRunSpec {
   const hunt = field.fields(['tier', 'profile', 'seeds', 'first']);
+  const count = hunt.seeds.isGiven ? hunt.seeds.number(1, { min: 0, max: SEEDS_MAX, whole: true }) : undefined;
+  const hasRuns = variants.some((variant) => countSafetyRuns(variant, count) > 0);
+  if (hasRuns && count !== undefined && (tier === 'federation' || tier === 'scheduler')) field.refuse("belongs to 'tier: consensus' or 'tier: nodes'");
+  for (const one of [hunt.tier, hunt.profile, hunt.first])
+    if (one.isGiven && !hasRuns) one.refuse("is for runs under random faults, and there are none; set 'safety.seeds'");
   return {
     tier: hunt.tier.choice(SAFETY_RUN_TIERS, 'consensus'),
     profile: hunt.profile.choice(SAFETY_RUN_PROFILES, 'hostile'),
     first: hunt.first.number(1, { min: 0, max: 2 ** 31, whole: true }),
-    count: hunt.seeds.isGiven ? hunt.seeds.number(1, { min: 0, max: SEEDS_MAX, whole: true }) : undefined,
+    count,
   };
 }
 
@@ -352,6 +394,8 @@ function expectationOf(field: YamlField, variants: readonly LabVariant[]): Exper
   if (ways.length === 0) field.fail("needs a bound: 'below' or 'above' a number, 'lessThan' or 'moreThan' a variant");
   if ((given.lessThan.isGiven || given.moreThan.isGiven) && !given.variant.isGiven)
     field.fail("compares two variants: 'variant' must name the first");
+  if (given.of.choice(EXPECTATION_STATISTICS, 'mean') !== 'mean' && (given.lessThan.isGiven || given.moreThan.isGiven))
+    given.of.refuse("is for 'below' and 'above'; variants are compared by their means, so leave it out");
   return {
     measure: measureOf(given.measure),
     of: given.of.choice(EXPECTATION_STATISTICS, 'mean'),
@@ -394,6 +438,7 @@ function variantsOf(
     const values = field.isMap
       ? [...field.entries()].map(([short, value]) => ({ short, value }))
       : field.items().map((value) => ({ short: undefined, value }));
+    if (values.length === 0) field.fail('has no value; list some, or leave it out');
     if (variants.length * values.length > VARIANTS_MAX) {
       field.fail(`makes more than ${VARIANTS_MAX} variants together with the others`);
       break;

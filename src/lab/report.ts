@@ -1,4 +1,4 @@
-/** Writes the results of an experiment as one HTML page that needs no network and no script. Pure. */
+/** Draws the results of a measurement, for its HTML report and for papers. Pure. */
 import { DURATION_UNITS_MS } from '#src/base/durations.ts';
 import { type Drawing, escapeMarkup, renderSvg } from './drawing.ts';
 import { EXPERIMENT_MEASURES, factorAxisLabel, measureAxisLabel } from './measures.ts';
@@ -10,15 +10,7 @@ import {
   plotMeans,
   type PlotSeries,
 } from './plots.ts';
-import {
-  expectationHeadline,
-  experimentResultRows,
-  experimentVerdictLines,
-  initialLeaderTableRows,
-  meetsExpectations,
-  pairedDifferenceRows,
-  provenanceLines,
-} from './text.ts';
+import { experimentResultRows, initialLeaderTableRows, pairedDifferenceRows, provenanceLines } from './text.ts';
 import {
   disqualifyingOutcome,
   meanIntervalOfMeasure,
@@ -30,43 +22,24 @@ import {
 } from './results.ts';
 import { type LabVariant, worldOfVariant } from './experiment.ts';
 import { drawTimeline } from './timeline.ts';
-import { renderReportPage } from './verdict/html.ts';
+import { renderTextBox } from './verdict/html.ts';
 import { waterfallFigures } from './waterfall/figure.ts';
 
-/** Renders the HTML report. `again` is the command that repeats the experiment; `source` is the text of its file. */
-export function renderExperimentReport(
-  results: ExperimentResults,
-  { again, source }: { again: string; source: string },
-): string {
+/** Returns the figures and tables of the HTML report, which follow its verdict. */
+export function renderMeasurementSections(results: ExperimentResults): string[] {
   const { experiment, outcomes, version, tookMs } = results;
   const { first, count } = experiment.seeds;
   const names = experiment.variants.filter(({ name }) => disqualifyingOutcome(results, name) === undefined);
   const virtualS = outcomes.reduce((sum, one) => sum + one.virtualMs, 0) / 1000;
-  const sections = [
-    `<h1>${escapeMarkup(experiment.name)}</h1>`,
-    experiment.question === '' ? '' : `<p class="question">${escapeMarkup(experiment.question)}</p>`,
-    headline(results),
-    box(experimentVerdictLines(results)),
+  return [
     ...buildReportFigures(results).map(figure),
     '<h2>Figures</h2>',
     table(experimentResultRows(results)),
     ...(names.length > 1 ? ['<h2>In pairs of one seed</h2>', table(pairedDifferenceRows(results))] : []),
     leadersTable(results),
-    '<h2>Again</h2>',
-    `<pre>${escapeMarkup(again)}</pre>`,
-    box(provenanceLines(results)),
+renderTextBox(provenanceLines(results)),
     `<p>Kontiki ${escapeMarkup(version)}; seeds ${first} to ${first + count - 1}; ${outcomes.length} runs, ${virtualS.toFixed(0)} s of virtual time in ${(tookMs / 1000).toFixed(1)} s.</p>`,
-    source === '' ? '' : `<details><summary>The experiment</summary>${box([source])}</details>`,
   ];
-  return renderReportPage(experiment.name, sections);
-}
-
-const box = (lines: readonly string[]): string =>
-  lines.length === 0 ? '' : `<pre>${escapeMarkup(lines.join('\n'))}</pre>`;
-
-function headline(results: ExperimentResults): string {
-  const text = expectationHeadline(results);
-  return text === undefined ? '' : `<p class="${meetsExpectations(results) ? 'good' : 'bad'}">${text}</p>`;
 }
 
 const figure = ({ title, text, drawing }: Figure): string =>

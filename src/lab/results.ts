@@ -67,7 +67,7 @@ export interface MeasureSummary {
 export const measuredOutcomesOf = (
   { outcomes }: Pick<ExperimentResults, 'outcomes'>,
   variant: string,
-): ExperimentRunOutcome[] => outcomes.filter((one) => one.variant === variant && one.isHunt !== true);
+): ExperimentRunOutcome[] => outcomes.filter((one) => one.variant === variant && one.isHunt !== true && one.ending !== 'not-started');
 
 /**
  * Returns the outcome that disqualifies a variant, or undefined if there is none. One leaderless run is a valid result;
@@ -176,11 +176,16 @@ export function significantDirection(difference: ConfidenceInterval): 'less' | '
 }
 
 export interface ExpectationResult {
+  variant: string;
+  /** What is expected, without the result: `today: p99 failoverMs below 1000`. */
+  name: string;
+  /** The number of values or pairs that it was judged by. With none, it neither holds nor is broken. */
+  count: number;
   text: string;
   holds: boolean;
 }
 
-export function checkExpectations(results: ExperimentResults): ExpectationResult[] {
+export function checkExpectations(results: Pick<ExperimentResults, 'experiment' | 'outcomes'>): ExpectationResult[] {
   const { experiment } = results;
   return experiment.expectations.flatMap((expectation) =>
     experiment.variants
@@ -190,24 +195,28 @@ export function checkExpectations(results: ExperimentResults): ExpectationResult
 }
 
 function judgeOne(
-  results: ExperimentResults,
+  results: Pick<ExperimentResults, 'outcomes'>,
   variant: string,
   expectation: ExperimentExpectation,
 ): ExpectationResult[] {
   const { measure, of, below, above, lessThan, moreThan } = expectation;
   const outcomes = measuredOutcomesOf(results, variant);
-  const found = computeStatistic(allMeasureValues(outcomes, measure), of);
+  const hasFigures = (name: string): boolean => disqualifyingOutcome(results, name) === undefined;
+  const values = hasFigures(variant) ? allMeasureValues(outcomes, measure) : [];
+  const found = computeStatistic(values, of);
+  const about = (bound: string, count = values.length) => ({ variant, count, name: `${variant}: ${nameOf(of, measure)} ${bound}` });
   const judged: ExpectationResult[] = [];
   const told = `${variant}: ${nameOf(of, measure)} is ${formatMeasurement(found)}`;
-  if (below !== undefined) judged.push({ text: `${told}, expected below ${below}`, holds: found < below });
-  if (above !== undefined) judged.push({ text: `${told}, expected above ${above}`, holds: found > above });
-  for (const [other, sign] of [[lessThan, -1] as const, [moreThan, 1] as const]) {
+  if (below !== undefined) judged.push({ ...about(`below ${below}`), text: `${told}, expected below ${below}`, holds: found < below });
+  if (above !== undefined) judged.push({ ...about(`above ${above}`), text: `${told}, expected above ${above}`, holds: found > above });
+  for (const [other, direction] of [[lessThan, 'less'] as const, [moreThan, 'more'] as const]) {
     if (other === undefined) continue;
     const difference = pairedDifference(results, { first: other, second: variant, measure });
     const { mean: by, low, high } = difference;
-    const holds = significantDirection(difference) === (sign < 0 ? 'less' : 'more');
+    const holds = significantDirection(difference) === direction;
     const text = `${variant}: mean ${measure} differs from ${other} by ${formatMeasurement(by)} (95 %: ${formatMeasurement(low)} to ${formatMeasurement(high)})`;
-    judged.push({ text: `${text}, expected ${sign < 0 ? 'less' : 'more'}`, holds });
+    const count = hasFigures(variant) && hasFigures(other) && isIntervalMeaningful(difference) ? difference.count : 0;
+    judged.push({ ...about(`${direction} than ${other}`, count), text: `${text}, expected ${direction}`, holds });
   }
   return judged;
 }

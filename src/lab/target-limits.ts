@@ -2,10 +2,10 @@
  * Says where an experiment's figures depend on its target, because the simulator and real nodes treat something in its
  * file differently. All else is compared by test/lab/calibration.long.test.ts. Pure.
  */
-import { type ExperimentWorld, type LabVariant, worldOfVariant } from './experiment.ts';
+import { type ExperimentWorld, worldOfVariant } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import { DEFAULT_NETWORK } from './read-network.ts';
-import { DEFAULT_DURATION_MS, DEFAULT_SYNC_MS, WARMUP_MS_MIN } from './read.ts';
+import { DEFAULT_SYNC_MS } from './read.ts';
 import type { ExperimentResults } from './results.ts';
 
 /** The processor use, in per cent, above which requests on real nodes mostly wait for a core. */
@@ -29,28 +29,11 @@ export function describeTargetLimits({ experiment, outcomes, origin }: Experimen
     isReal &&
       worlds.some(hasShortDelays) &&
       `real nodes add no delay below ${REAL_DELAY_MS_MIN} ms to a link or a sync, and round the others up to whole ms`,
-    isReal &&
-      worlds.some(({ work }) => work !== undefined) &&
-      "'work' has no effect on real nodes, whose work takes its real time",
-    worlds.some(
-      ({ tier, warmupMs, durationMs }) =>
-        tier === 'scheduler' && (warmupMs !== WARMUP_MS_MIN || durationMs !== DEFAULT_DURATION_MS),
-    ) && "'warmup' and 'duration' have no effect in 'tier: scheduler', where a run ends with its workload",
-    experiment.variants.some(
-      ({ settings }, at) => 'percentageOfNodesToScore' in settings && worlds[at]!.workload?.nodes === undefined,
-    ) &&
-      "'percentageOfNodesToScore' has no effect on the 60 nodes of a drawn workload: at least 100 are scored, as in Kubernetes",
-    experiment.variants.some(hasIdleWeights) &&
-      "'cpuWeight', 'memoryWeight' and 'gpuWeight' have an effect only with 'schedulerName: bin-packing-scheduler'",
     !isReal &&
       worlds.some(({ load, work }) => load.clients !== undefined && work === undefined) &&
       "work takes no time in the simulator, so real nodes answer waiting clients less often; 'work: fitted' changes that",
   ].filter((note) => note !== false);
 }
-
-const hasIdleWeights = ({ settings, policy }: LabVariant): boolean =>
-  Object.keys(settings).some((name) => name.endsWith('Weight')) &&
-  (policy !== undefined || settings['schedulerName'] !== 'bin-packing-scheduler');
 
 /** The shortest delay that the timers of a real node can add. */
 export const REAL_DELAY_MS_MIN = 1;

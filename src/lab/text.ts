@@ -3,21 +3,8 @@ import { EXPERIMENT_MEASURES, MEASURE_NEEDS } from './measures.ts';
 import { fieldsIgnoredByCore } from './variant-limits.ts';
 import type { ConfidenceInterval } from './statistics.ts';
 import { describeTargetLimits } from './target-limits.ts';
-import { hasWrites, worldOfVariant, type ExperimentRunOutcome, type ExperimentWorld } from './experiment.ts';
-import {
-  meanIntervalOfMeasure,
-  isIntervalMeaningful,
-  checkExpectations,
-  reportedMeasures,
-  measuredOutcomesOf,
-  pairedDifference,
-  summarizeMeasure,
-  allMeasureValues,
-  formatMeasurement,
-  significantDirection,
-  disqualifyingOutcome,
-  type ExperimentResults,
-} from './results.ts';
+import { hasWrites, worldOfVariant, type ExperimentRunOutcome } from './experiment.ts';
+import { meanIntervalOfMeasure, isIntervalMeaningful, reportedMeasures, measuredOutcomesOf, pairedDifference, summarizeMeasure, allMeasureValues, formatMeasurement, significantDirection, disqualifyingOutcome, type ExperimentResults } from './results.ts';
 
 const unitOf = (measure: string): string => EXPERIMENT_MEASURES[measure]?.unit ?? '';
 
@@ -87,41 +74,13 @@ export function pairedDifferenceRows(results: ExperimentResults): string[][] {
   return rows;
 }
 
-/** Returns the verdict lines that are printed below the tables. */
-export function experimentVerdictLines(results: ExperimentResults): string[] {
-  const lines = results.experiment.variants.flatMap(({ name }) => {
-    const fault = disqualifyingOutcome(results, name);
-    const hunts = results.outcomes.filter((one) => one.variant === name && one.isHunt === true).length;
-    if (fault !== undefined) return faultLines(results, fault);
-    const isCorrect = hunts === 0 ? [] : [`✔ ${name}: ${hunts} runs under random faults show a correct store`];
-    return [...isCorrect, ...notesOn(results, name)];
-  });
-  const { planned, outcomes } = results;
-  const early = planned === undefined ? [] : [`! ended early: ${outcomes.length} of ${planned} runs were played`];
+/** Returns the warnings about what influences the figures, and is not visible in them. */
+export function experimentWarnings(results: ExperimentResults): string[] {
+  const measured = results.experiment.variants.filter(({ name }) => disqualifyingOutcome(results, name) === undefined);
   return [
-    ...early,
-    ...lateFaults(results),
     ...unequalCounts(results),
     ...describeTargetLimits(results).map((note) => `! ${note}`),
-    ...lines,
-    ...checkExpectations(results).map(({ text, holds }) => `${holds ? '✔' : '✘'} ${text}`),
-  ];
-}
-
-/** Explains why a variant is disqualified, and how to replay the failure. */
-function faultLines(
-  { cases, experiment }: ExperimentResults,
-  { variant, ending, seed, why, isHunt }: ExperimentRunOutcome,
-): string[] {
-  const shrunk = cases[variant];
-  const hunted = `again: lab run FILE, with 'first: ${seed}' and 'seeds: 1' under 'safety'`;
-  const measured = `step by step: lab trace FILE --seed ${seed} --variant '${variant}'`;
-  const again = isHunt === true ? [hunted] : ['consensus', 'nodes'].includes(experiment.world.tier) ? [measured] : [];
-  return [
-    `✘ ${variant} is not measured: ${ending}, seed ${seed}${isHunt === true ? ' of the random faults' : ''}`,
-    ...why.map((one) => `    ${one}`),
-    ...(ending === 'broken-rule' ? [] : again.map((line) => `  ${line}`)),
-    ...(shrunk === undefined ? [] : ['  the smallest case:', ...shrunk.story.map((step) => `    ${step}`)]),
+    ...measured.flatMap(({ name }) => notesOn(results, name)),
   ];
 }
 
@@ -159,23 +118,6 @@ function unequalCounts(results: ExperimentResults): string[] {
 }
 const UNEQUAL_COUNTS = 1.1;
 
-/** Lists the faults that are planned for after the end of the run. */
-function lateFaults({ experiment }: ExperimentResults): string[] {
-  const worlds = new Set(experiment.variants.map((variant) => worldOfVariant(experiment, variant)));
-  return [...new Set([...worlds].flatMap(describeLateFaults))];
-}
-
-function describeLateFaults(world: ExperimentWorld): string[] {
-  const late = world.faults.filter(
-    ({ atMs = 0, everyMs = 0 }) => atMs >= world.durationMs || atMs + everyMs > world.durationMs,
-  );
-  return late.map(({ kinds, atMs = 0, everyMs }) => {
-    const when = everyMs === undefined ? `at ${atMs} ms` : `every ${everyMs} ms from ${atMs} ms on`;
-    return `! ${kinds.join(' or ')} ${when} never happens: a run is over after ${world.durationMs} ms`;
-  });
-}
-
-/** Notes on conditions that influence the figures and are not visible in them. */
 function notesOn(results: ExperimentResults, name: string): string[] {
   const outcomes = measuredOutcomesOf(results, name);
   const sum = (...measures: string[]): number =>
@@ -284,16 +226,6 @@ export function formatSamplesCsv({ experiment, outcomes }: ExperimentResults): s
   }
   return linesOf(rows);
 }
-
-/** Returns the headline above the results; undefined if there were no expectations and nothing went wrong. */
-export function expectationHeadline(results: ExperimentResults): string | undefined {
-  if (!meetsExpectations(results)) return 'Not as expected';
-  return results.experiment.expectations.length === 0 ? undefined : 'As expected';
-}
-
-export const meetsExpectations = (results: ExperimentResults): boolean =>
-  checkExpectations(results).every(({ holds }) => holds) &&
-  results.experiment.variants.every(({ name }) => disqualifyingOutcome(results, name) === undefined);
 
 /**
  * Formats a CSV with one row per run. A measure with several values appears as mean, median, maximum and count. Runs

@@ -41,6 +41,8 @@ const FIELDS = {
   leader: ['consensus', 'nodes'],
   workload: ['scheduler'],
   faults: ['consensus', 'nodes', 'federation'],
+  warmup: ['consensus', 'nodes', 'federation'],
+  duration: ['consensus', 'nodes', 'federation'],
   sites: ['federation'],
   pods: ['nodes', 'federation'],
   network: ['consensus', 'nodes', 'federation'],

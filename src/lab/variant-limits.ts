@@ -2,7 +2,7 @@
  * Finds what a file asks of a variant that the variant cannot do: above all, what only Kontiki's replicas have and a
  * core lacks. Each such thing is refused, or named below the results, so that no figure is credited to it. Pure.
  */
-import { type Experiment, type LabVariant, worldOfVariant } from './experiment.ts';
+import { type Experiment, type LabVariant, worldOfVariant, type ExperimentWorld } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { YamlField } from './fields.ts';
 
@@ -29,11 +29,31 @@ export function fieldsIgnoredByCore({ core, rules, settings }: LabVariant): stri
   return [...(rules === undefined || isKontiki ? [] : ['rules']), ...Object.keys(settings).filter(isIgnored)];
 }
 
+const SETTING_NEEDS: readonly { names: string[]; needs: string; isMet: (variant: LabVariant, world: ExperimentWorld) => boolean }[] = [
+  {
+    names: ['cpuWeight', 'memoryWeight', 'gpuWeight'],
+    needs: "'schedulerName: bin-packing-scheduler', and no 'policy'",
+    isMet: ({ settings, policy }) => policy === undefined && settings['schedulerName'] === 'bin-packing-scheduler',
+  },
+  {
+    names: ['percentageOfNodesToScore'],
+    needs: "'workload.nodes': a drawn workload has 60 nodes, and at least 100 are scored",
+    isMet: (_, { workload }) => workload?.nodes !== undefined,
+  },
+  { names: ['actorLeaseMs'], needs: "'actorsOn' another member than the leader", isMet: ({ settings }) => (settings['actorsOn'] ?? 'leader') !== 'leader' },
+];
+
 type Fields = Record<'tier' | 'faults' | 'settings' | 'safety' | 'variants' | 'vary' | 'core', YamlField>;
 
 export function rejectWhatCannotAct(experiment: Experiment, top: Fields): void {
   const { variants, safety } = experiment;
   const blamed = [top.variants, top.vary, top.core, top.settings].find(({ isGiven }) => isGiven) ?? top.tier;
+  for (const { names, needs, isMet } of SETTING_NEEDS)
+    for (const name of names) {
+      const having = variants.filter((variant) => isSet(variant, name));
+      if (having.length > 0 && !having.some((variant) => isMet(variant, worldOfVariant(experiment, variant))))
+        blamed.refuse(`has '${name}', which has an effect only with ${needs}`);
+    }
   for (const variant of variants) {
     const world = worldOfVariant(experiment, variant);
     const refuse = (message: string): void => blamed.refuse(`${variant.name} ${message}`);

@@ -318,6 +318,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
       prober: createSimProber(engine, clock),
       ...(this.#options.policies === undefined ? {} : { policies: this.#options.policies }),
     };
+    for (const port of Object.keys(ports)) this.models.add(port);
     const companions = this.#options.companionsOf?.(name, { ...ports, clock });
     /** A directory loses its unsynced writes only when a new process opens it. */
     const openedDirectories = new Set<string>();

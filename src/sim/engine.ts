@@ -11,6 +11,7 @@ import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { SimWorld } from './clock.ts';
 import type { SimViolation } from './history.ts';
 import type { Prng } from './random.ts';
+import type { RunCheckCounts } from './run-checks.ts';
 
 /** The host functions that settle promises, for simulated worlds that are synchronous between two events. */
 export interface SimHost {
@@ -34,6 +35,9 @@ const OVER = new Error('the run is over');
 export abstract class SimRunner<Turn extends boolean | Promise<boolean> = boolean> {
   abstract readonly world: SimWorld;
   readonly violations: SimViolation[] = [];
+  readonly applied: RunCheckCounts = {};
+  /** The parts that are not the production code. Each is added where it is put together. */
+  readonly models = new Set<string>();
   /** The nodes that a fault of an experiment keeps down, so that their supervisor does not start them either. */
   readonly keptDown = new Set<string>();
   /** Called when a node has got a new process, before that runs. */

@@ -13,6 +13,7 @@
  * invariants), liveness (no progress although nothing is broken), answer (a response that no client should get),
  * removed (a container was removed although its Pod exists), mistake (a programming error seen in a log).
  */
+import { countRunCheck, type RunCheckCounts } from './run-checks.ts';
 
 export type OperationOutcome = 'ok' | 'refused' | 'unknown';
 
@@ -92,7 +93,11 @@ export interface SimViolation {
 }
 
 /** Lists the violations in this history; empty when a correct store could have produced it. */
-export function checkClientHistory(history: ClientHistory): SimViolation[] {
+export function checkClientHistory(history: ClientHistory, applied: RunCheckCounts = {}): SimViolation[] {
+  const { writes, reads, watches, finals } = history;
+  if (finals.length > 0) countRunCheck(applied, 'writes', writes.filter(({ outcome }) => outcome === 'ok').length);
+  countRunCheck(applied, 'reads', reads.length);
+  for (const { events } of watches) countRunCheck(applied, 'watches', events.length);
   return [...checkFinals(history), ...checkDoubled(history), ...checkReads(history), ...checkWatches(history)];
 }
 

@@ -13,6 +13,7 @@ import { describeSimNodes, isSimNodeReady } from './node.ts';
 import { createSimCluster, type SimCluster } from './cluster.ts';
 import { checkClientHistory, type FinalNodeState, type SimViolation } from './history.ts';
 import { createPodsWorkload } from './pods.ts';
+import { countRunCheck, type RunCheckCounts } from './run-checks.ts';
 import { usesShippedValues } from './shipped.ts';
 import { createClusterWorkload } from './workload.ts';
 
@@ -45,6 +46,8 @@ export interface SimResult {
   acknowledged: number;
   unknown: number;
   leaderChanges: number;
+  applied: RunCheckCounts;
+  models: string[];
   faultsByKind: Partial<Record<InjectedFaultKind, number>>;
   marks: Record<string, number>;
   violations: SimViolation[];
@@ -119,6 +122,7 @@ export async function runSimulation(options: SimRunOptions): Promise<SimResult> 
     workload.mark();
     await cluster.demand('a last write did not come to every watcher', recoveryMs, () => workload.isMarked());
     await cluster.demand('the nodes have not applied the same', recoveryMs, () => haveSameAppliedIndex(cluster));
+    countRunCheck(cluster.applied, 'recovery');
     workload.close();
   });
   const { mostBuffered } = cluster.network.fabric;
@@ -126,7 +130,7 @@ export async function runSimulation(options: SimRunOptions): Promise<SimResult> 
     cluster.report({ kind: 'bounds', message: `${mostBuffered} bytes waited on one connection` });
   const violations = [
     ...cluster.violations,
-    ...checkClientHistory({ ...workload.history, finals: readFinalNodeStates(cluster) }),
+    ...checkClientHistory({ ...workload.history, finals: readFinalNodeStates(cluster) }, cluster.applied),
   ];
   return {
     seed,
@@ -135,6 +139,8 @@ export async function runSimulation(options: SimRunOptions): Promise<SimResult> 
     acknowledged: workload.acknowledged,
     unknown: workload.unknown,
     leaderChanges: changes(),
+    applied: cluster.applied,
+    models: [...cluster.models],
     faultsByKind: faults.byKind,
     marks: Object.fromEntries([...cluster.marks].sort(([a], [b]) => (a < b ? -1 : 1))),
     violations,

@@ -9,8 +9,10 @@ import type { SimNode } from './node.ts';
 import { REPLICA_COVERAGE_MARKS } from '#src/consensus/replica/parts.ts';
 import { STORE_COVERAGE_MARKS } from '#src/consensus/store/marks.ts';
 import { WAL_COVERAGE_MARKS } from '#src/consensus/wal/marks.ts';
+import { countRunCheck, type RunCheckCounts } from './run-checks.ts';
 
 interface Checked {
+  readonly applied: RunCheckCounts;
   readonly nodes: readonly SimNode[];
   readonly trace: EventTraceHash;
   /** The leader of each term that had one. */
@@ -42,6 +44,7 @@ export class ClusterStateChecks {
       // Clones are not checked: no member accepts a clone's messages, and if one did, the states would differ.
       if (name === config.name) rafts.push(replica.raft);
     }
+    if (rafts.length > 0) countRunCheck(this.#cluster.applied, 'raft');
     for (const message of this.#checker.check(rafts)) this.#cluster.report({ kind: 'consensus', message });
     for (const raft of rafts) {
       if (raft.role !== 'leader' || leaders.has(raft.currentTerm)) continue;
@@ -59,6 +62,7 @@ export class ClusterStateChecks {
     const hash = replica.store.stateHash();
     trace.number(hash);
     const known = this.#hashes.get(appliedIndex);
+    if (known) countRunCheck(this.#cluster.applied, 'states');
     if (!known) this.#hashes.set(appliedIndex, { hash, by: replica.raft.id });
     else if (known.hash !== hash) {
       const message = `the states of ${known.by} and ${replica.raft.id} differ at applied index ${appliedIndex}`;

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { findSystemFont } from '#src/cli/lab/figures.ts';
+import { judgeMeasurement } from '#src/lab/measurement-verdict.ts';
 import { TrueTypeFont } from '#src/lab/truetype.ts';
 import { needs } from '#test/support/needs.ts';
 import { renderPdf, renderSvg } from '#src/lab/drawing.ts';
@@ -15,7 +16,7 @@ import {
   type LeadershipHistory,
   type RoleLogRecord,
 } from '#src/lab/leadership-history.ts';
-import { buildFigureFiles, buildReportFigures, renderExperimentReport } from '#src/lab/report.ts';
+import { buildFigureFiles, buildReportFigures } from '#src/lab/report.ts';
 import {
   checkExpectations,
   pairedDifference,
@@ -30,19 +31,12 @@ import {
   studentTQuantile975,
 } from '#src/lab/statistics.ts';
 import { starterExperimentText } from '#src/lab/starter.ts';
-import {
-  experimentResultRows,
-  experimentVerdictLines,
-  formatRunsCsv,
-  formatSamplesCsv,
-  hasNoCommonSeeds,
-  initialLeaderTableRows,
-  meetsExpectations,
-} from '#src/lab/text.ts';
+import { experimentResultRows, formatRunsCsv, formatSamplesCsv, hasNoCommonSeeds, initialLeaderTableRows } from '#src/lab/text.ts';
 import { renderTracePage } from '#src/lab/trace-page.ts';
 import { TraceViewer } from '#src/lab/trace-walk.ts';
 import { formatRunTrace, type RunTrace } from '#src/lab/trace.ts';
 import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
+import { reportPageOf, verdictLinesOf } from './reports.ts';
 
 const subject = { settings: LAB_SETTINGS, mutations: [], nodeFaults: [], locate: (path: string) => path };
 const experimentOf = (text: string): Experiment => readExperiment('test.yaml', text, subject);
@@ -107,7 +101,7 @@ expect:
     checkExpectations(results).map(({ holds }) => holds),
     [true, false],
   );
-  t.false(meetsExpectations(results));
+  t.is(judgeMeasurement(results).outcome, 'failed');
 });
 
 test('many samples from one run count as one run, and too few runs give no verdict', (t) => {
@@ -135,14 +129,14 @@ test('the results table shows units and intervals, and the CSV has the number of
   t.regex(first ?? '', /,1$/);
 });
 
-test('an unsafe variant is reported with a verdict and a replay command instead of measurements', (t) => {
+test('an unsafe variant is reported with a verdict and its cause instead of measurements', (t) => {
   const experiment = experimentOf('variants: [{ name: today }, { name: wrong }]');
   const results = resultsOf(experiment, ({ name }) => (name === 'wrong' ? 'unsafe' : 'measured'));
   t.false(experimentResultRows(results).some(([name]) => name === 'wrong'));
-  const lines = experimentVerdictLines(results).join('\n');
+  const lines = verdictLinesOf(results).join('\n');
   t.regex(
     lines,
-    /✘ wrong is not measured: unsafe, seed 1\n.*\n {2}step by step: lab trace FILE --seed 1 --variant 'wrong'/,
+    /✘ test: wrong is not measured: unsafe, seed 1\n.*\n {2}cause: "wrong: unsafe: consensus: .*", 12 times/,
   );
   const rows = formatRunsCsv(results).split('\r\n');
   t.is(rows.length, 1 + 24 + 1);
@@ -152,24 +146,21 @@ test('an unsafe variant is reported with a verdict and a replay command instead 
 test("an experiment's verdict reports missed faults and unanswered writes, which the measurements leave out", (t) => {
   const results = resultsOf(experimentOf('measures: [writeMs]'));
   for (const { values } of results.outcomes) Object.assign(values, { writes: 10, unknownWrites: 1, missedFaults: 2 });
-  const lines = experimentVerdictLines(results).join('\n');
+  const lines = verdictLinesOf(results).join('\n');
   t.regex(lines, /faults that found no victim, since nobody led: 24/);
   t.regex(lines, /writes without an answer, which are not in writeMs: 12/);
 });
 
-test('the lab reports faults that never happen, measures without values, unpaired seeds and an experiment without runs', (t) => {
+test('the lab reports faults without effect, measures without values, unpaired seeds and an experiment without runs', (t) => {
   const nothing = `
 measures: [writeMs, replacedMs]
 load: { writesPerSecond: 10 }
 duration: 2s
-faults: [{ at: 3s, kill: leader }, { every: 4s, pause: any }, { at: 1s, kill: n1 }]
+faults: [{ at: 1s, kill: n1 }]
 `;
   const results = resultsOf(experimentOf(nothing));
   for (const { values } of results.outcomes) Object.assign(values, { writes: 0, idleFaults: 1 });
-  const lines = experimentVerdictLines(results).join('\n');
-  t.regex(lines, /kill at 3000 ms never happens: a run is over after 2000 ms/);
-  t.regex(lines, /pause every 4000 ms from 0 ms on never happens/);
-  t.notRegex(lines, /at 1000 ms never/);
+  const lines = verdictLinesOf(results).join('\n');
   t.regex(lines, /faults that changed nothing, .*: \d+/);
   t.regex(lines, /no run has a value of .*replacedMs/);
   t.regex(lines, /no write was acknowledged in any run/);
@@ -189,20 +180,19 @@ test('the HTML report loads nothing from the network and escapes text from the e
 name: <script>alert(1)</script>
 vary: { electionMs: [100, 200], electionSpread: [0.5, 1] }
 `);
-  const page = renderExperimentReport(resultsOf(experiment), { again: 'kontiki lab run x', source: 'a < b' });
+  const page = reportPageOf(resultsOf(experiment));
   t.notRegex(page, /<script|<link|src=|https?:|url\(/);
   t.regex(page, /Elections per run over Election timeout \(ms\) and Random part/);
   t.regex(page, /seeds 1 to 20/);
   t.true((page.match(/<svg/g) ?? []).length >= 3);
   t.regex(page, /in which nobody led/);
-  const nodes = renderExperimentReport(resultsOf(experimentOf('tier: nodes')), { again: '', source: '' });
+  const nodes = reportPageOf(resultsOf(experimentOf('tier: nodes')));
   t.regex(nodes, /in which Pods were missing/);
   t.notRegex(nodes, /nobody led/);
 });
 
-test("the lab report omits expectations when there are none, and lists each variant's leaders and the machine that ran it", (t) => {
+test("the lab report lists each variant's leaders and the machine that ran it", (t) => {
   const results = resultsOf(experimentOf('measures: [failoverMs]'));
-  t.notRegex(renderExperimentReport(results, { again: '', source: '' }), /s expected/);
   for (const one of results.outcomes)
     one.leaders = [
       ['n1', -500],
@@ -224,7 +214,7 @@ test("the lab report omits expectations when there are none, and lists each vari
     ['today', 'took over', '12', '0'],
   ]);
   t.regex(
-    renderExperimentReport(results, { again: '', source: '' }),
+    reportPageOf(results),
     /commit abc; Node v26\nLinux, 2 × Zx, 4 GiB\nsha256 ff {2}e\.yaml/,
   );
   const [head, ...rows] = formatSamplesCsv(results).trimEnd().split('\r\n');

@@ -58,13 +58,13 @@ test("a local experiment's cluster loses no data under faults, and an interrupte
 
   writeFileSync(file!, FAULTS);
   const { code, stderr } = await lab.tool('lab', 'run', file!, ...target, '--json', json!);
-  t.is(code, 0, stderr);
   const { outcomes } = JSON.parse(readFileSync(json!, 'utf8')) as ExperimentResults;
   t.is(outcomes[0]?.ending, 'measured', outcomes[0]?.why.join());
   t.is(outcomes[0]?.values['missedFaults'], 0);
   // On a busy machine a disk fault may hit no write within its second, so allow a few faults without effect
   // (`idleFaults`).
   t.true((outcomes[0]?.values['idleFaults'] ?? Infinity) < 3, JSON.stringify(outcomes[0]?.values));
+  t.is(code, outcomes[0]?.values['idleFaults'] === 0 ? 0 : 3, stderr);
   t.true((outcomes[0]?.values['writes'] ?? 0) > 20, JSON.stringify(outcomes[0]?.values));
   t.false(existsSync(data!));
 

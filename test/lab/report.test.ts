@@ -2,11 +2,12 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import { buildReportFigures, renderExperimentReport } from '#src/lab/report.ts';
+import { buildReportFigures } from '#src/lab/report.ts';
 import type { ExperimentResults } from '#src/lab/results.ts';
-import { experimentVerdictLines, pairedDifferenceRows } from '#src/lab/text.ts';
+import { experimentWarnings, pairedDifferenceRows } from '#src/lab/text.ts';
 import { waterfallTables } from '#src/lab/waterfall/figure.ts';
 import { readTrial } from './play.ts';
+import { reportPageOf } from './reports.ts';
 
 /** Gives each variant two seeds with the samples that `samplesOf` returns for its position. */
 function resultsOf(text: string, samplesOf: (at: number) => ExperimentRunOutcome['samples']): ExperimentResults {
@@ -57,7 +58,7 @@ for (const [values, isLog] of [
 
 test('a mean that more short outages have lowered is marked, and the total is named', (t) => {
   const notes = (second: number[]): string[] =>
-    experimentVerdictLines(
+    experimentWarnings(
       resultsOf('vary: { members: [3, 5] }\nmeasures: [unansweredMs]', (at) => ({
         unansweredMs: at === 0 ? [900] : second,
       })),
@@ -67,10 +68,8 @@ test('a mean that more short outages have lowered is marked, and the total is na
 });
 
 test('a report without notes, origin and source has no empty box', (t) => {
-  const html = renderExperimentReport(
-    resultsOf('members: 3', () => ({ writeMs: [1] })),
-    { again: 'again', source: '' },
-  );
+  const html = reportPageOf(
+    resultsOf('members: 3', () => ({ writeMs: [1] })));
   t.false(html.includes('<pre></pre>'));
 });
 
@@ -86,7 +85,7 @@ test('the waterfalls of saved results are drawn and listed', (t) => {
   const results = JSON.parse(
     readFileSync(new URL('../fixtures/results-with-waterfalls.json', import.meta.url), 'utf8'),
   ) as ExperimentResults;
-  const html = renderExperimentReport(results, { again: '', source: '' });
+  const html = reportPageOf(results);
   t.regex(html, /aria-label="Waterfall of 306 ms from the user's write to a Pod's first traffic".*>bind Pod</);
   const [, rollout] = waterfallTables(results);
   t.deepEqual(rollout!.rows[4], ['62.4', '20.5', 'scheduler', 'n1', 'commit', 'bind Pod']);
@@ -111,5 +110,5 @@ for (const [text, message] of [
 
 test('a setting that only some variants read is named for the others', (t) => {
   const text = 'settings: { electionMs: 100 }\nvary: { core: [today, ./cores/paxos.ts] }';
-  t.deepEqual(experimentVerdictLines(resultsOf(text, () => ({}))), ['! paxos: its core does not read electionMs']);
+  t.deepEqual(experimentWarnings(resultsOf(text, () => ({}))), ['! paxos: its core does not read electionMs']);
 });

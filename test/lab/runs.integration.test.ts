@@ -13,7 +13,7 @@ import { runCampaignOnWorkers } from '#src/cli/lab/workers.ts';
 import { ExperimentCampaign } from '#src/lab/campaign.ts';
 import type { ExperimentRun, ExperimentRunOutcome, LabVariant } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
-import { experimentVerdictLines } from '#src/lab/text.ts';
+import { experimentWarnings } from '#src/lab/text.ts';
 import type { RunTrace } from '#src/lab/trace.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import type { TimedPeerMessage } from '#src/sim/consensus/network.ts';
@@ -55,7 +55,7 @@ async function playOnce(text: string): Promise<ExperimentRunOutcome & { notes: s
     variant: experiment.variants[0]!,
     seed: 1,
   });
-  const lines = experimentVerdictLines({ experiment, outcomes: [outcome], version: '', tookMs: 0, cases: {} });
+  const lines = experimentWarnings({ experiment, outcomes: [outcome], version: '', tookMs: 0, cases: {} });
   return { ...outcome, notes: lines.join('\n') };
 }
 

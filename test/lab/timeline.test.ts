@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { renderExperimentReport } from '#src/lab/report.ts';
 import type { ExperimentResults } from '#src/lab/results.ts';
 import { drawTimeline, listTimeline, type RunTimeline, type TimelineRequest } from '#src/lab/timeline.ts';
+import { reportPageOf } from './reports.ts';
 
 const outcomes = ['ok', 'lost', 'lost', 'failed', 'failed', 'failed', 'ok'] as const;
 const timeline: RunTimeline = {
@@ -42,7 +42,7 @@ test('a drawing stays small and within its frame, with no request and with 200,0
 
 test('the report of stored results draws their timeline', (t) => {
   const stored = readFileSync(new URL('../fixtures/results-with-timeline.json', import.meta.url), 'utf8');
-  const report = renderExperimentReport(JSON.parse(stored) as ExperimentResults, { again: '', source: '' });
+  const report = reportPageOf(JSON.parse(stored) as ExperimentResults);
   t.regex(report, /<text[^>]*>pause n1</);
 });
 

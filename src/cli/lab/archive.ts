@@ -17,6 +17,7 @@ import { prepareOutputFile } from '#src/host/output-file.ts';
 import { ExperimentCampaign } from '#src/lab/campaign.ts';
 import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import type { ExperimentProvenance, ExperimentResults } from '#src/lab/results.ts';
+import { OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { readIntegerFlag, quoteShellWord, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { loadExperimentFile } from './file.ts';
@@ -171,6 +172,11 @@ export async function labVerifyCommand(args: string[]): Promise<number> {
     const experiment = await loadExperimentFile(join(directory, dirname(recorded[0]), origin?.file ?? ''));
     const campaign = new ExperimentCampaign({ ...experiment, seeds: results.experiment.seeds });
     await runCampaignOnWorkers(campaign, count === 0 ? {} : { count });
+    const lost = campaign.sorted().find(({ ending }) => ending === 'not-started');
+    if (lost !== undefined) {
+      console.log(`? not judged: ${lost.variant}, seed ${lost.seed} could not be played: ${lost.why.join('; ')}`);
+      return OUTCOME_EXIT_CODES['not-judged'];
+    }
     return reportDifferences(results, campaign.sorted()) ? 0 : 1;
   } finally {
     await rm(directory, { recursive: true, force: true });

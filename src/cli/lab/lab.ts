@@ -116,7 +116,7 @@ async function runCommand(args: string[], { compares }: { compares: boolean }): 
     throw new UsageError(`--${name} is for experiments on an application, and ${path} has no field 'application'`);
   if (!compares && isControllerExperimentFile(path))
     return runToVerdict((await import('./controllers.ts')).controllerExperimentCommand, { path, flags });
-  for (const name of ['variant', 'minutes', 'junit'].filter((one) => flags.values[one] !== undefined))
+  for (const name of ['variant', 'minutes'].filter((one) => flags.values[one] !== undefined))
     throw new UsageError(`--${name} is for experiments on a controller, and ${path} has no field 'controller'`);
   return measurementCommand(path, flags, { compares });
 }

@@ -7,6 +7,7 @@ import type { FinalNodeState, SimViolation } from '#src/sim/history.ts';
 import { ApiLoadGenerator, finalStateFromList } from '#src/lab/simulated/api-load.ts';
 import { contentTypeOf, type ExperimentApi, placeClients } from '#src/lab/simulated/experiment-api.ts';
 import type { KontikiNodeStatus } from '#src/health/status.ts';
+import type { RunCheckCounts } from '#src/sim/run-checks.ts';
 import { readAdminCredentials } from '../local/admin.ts';
 import { type ClusterFileLayout, type ClusterTopology, nodeApiUrl } from '../local/layout.ts';
 
@@ -53,7 +54,7 @@ export class LocalLoad {
   /**
    * Waits until every client has its response and every node has reported its state, then returns the violations found.
    */
-  async judge(): Promise<SimViolation[]> {
+  async judge(applied: RunCheckCounts): Promise<SimViolation[]> {
     const endMs = performance.now() + FINAL_MS_MAX;
     while (!this.load.isIdle() && performance.now() < endMs) await sleep(RETRY_MS);
     const finals: FinalNodeState[] = [];
@@ -69,7 +70,7 @@ export class LocalLoad {
       }
       finals.push(finalStateFromList(name, answer.body, this.#prefix));
     }
-    return this.load.judge(finals);
+    return this.load.judge(finals, applied);
   }
 }
 

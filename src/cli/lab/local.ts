@@ -7,6 +7,7 @@ import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
+import { failedRunOutcome, isAcceptedFailure, outcomeOfThrownError } from '#src/lab/failed-runs.ts';
 import { measureFaults } from '#src/lab/fault-measures.ts';
 import { deriveLeadershipHistory, type RoleLogRecord } from '#src/lab/leadership-history.ts';
 import { desiredVoterCount } from '#src/cluster/voters.ts';
@@ -17,6 +18,7 @@ import { FaultInjector } from '#src/sim/fault-injector.ts';
 import { WaterfallMeter, withWaterfalls } from '#src/lab/simulated/waterfall-meter.ts';
 import { sharedStepClockMs } from '#src/host/step-file.ts';
 import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';
+import { FITTED_WORK_COSTS } from '#src/sim/work-costs.ts';
 import { LocalLoad } from './local-load.ts';
 import { measureLocalWaterfalls } from './local-waterfall.ts';
 import {
@@ -31,7 +33,6 @@ import {
 import { formatViolationReasons, runEndingForViolations } from '#src/lab/simulated/load.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { LocalLabCluster, LOCALLY_INJECTABLE_FAULTS } from './local-cluster.ts';
-import { failedRunOutcome } from './player.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import { readLocalTopology, nodeApiUrl } from '../local/layout.ts';
 import { UsageError } from '../usage.ts';
@@ -67,6 +68,8 @@ export function requireLocalTargetSupport(experiment: Experiment): void {
         `--target local does not support '${field}', which ${variant.name} has: only simulated nodes have it; leave it out, or play it with --target simulator`,
       );
   }
+  if (experiment.safety.count)
+    throw new UsageError("--target local plays no random faults; leave 'safety' out, or play it with --target simulator");
   const leased = variants.find(({ settings }) => settings['reads'] === 'lease');
   if (leased !== undefined)
     throw new UsageError(
@@ -82,7 +85,7 @@ export function requireLocalTargetSupport(experiment: Experiment): void {
 
 function simulatorOnlyFieldOf(
   { policy, lifecycle, without = [], settings }: LabVariant,
-  { agents }: ExperimentWorld,
+  { agents, work }: ExperimentWorld,
 ): string | undefined {
   const { actorsOn = 'leader', cacheLagMs = 0 } = settings;
   const isGiven = {
@@ -90,13 +93,15 @@ function simulatorOnlyFieldOf(
     lifecycle: lifecycle !== undefined,
     without: without.length > 0,
     agents: agents !== undefined,
+    // The fitted costs are those that real nodes have by themselves.
+    work: work !== undefined && work !== FITTED_WORK_COSTS,
     actorsOn: actorsOn !== 'leader',
     cacheLagMs: cacheLagMs !== 0,
   };
   return Object.entries(isGiven).find(([, is]) => is)?.[0];
 }
 
-/** The number of failed cluster starts after which a variant is abandoned. */
+/** The number of runs that could not be played after which a variant is abandoned. */
 const STARTS_FAILED_MAX = 2;
 
 /**
@@ -140,6 +145,13 @@ export async function runExperimentLocally(
   const turns = Array.from({ length: seeds.count }, (_, i) =>
     (i % 2 === 0 ? variants : variants.toReversed()).map((variant) => ({ variant, seed: seeds.first + i })),
   ).flat();
+  const record = (outcome: ExperimentRunOutcome): void => {
+    outcomes.push(outcome);
+    const { variant, ending } = outcome;
+    if (ending === 'measured' || isAcceptedFailure(experiment, outcome)) return;
+    const alike = outcomes.filter((one) => one.variant === variant && one.ending === ending);
+    if (ending !== 'not-started' || alike.length >= STARTS_FAILED_MAX) given.add(variant);
+  };
   const play = async (): Promise<void> => {
     let playing: LabVariant | undefined;
     for (const { variant, seed } of turns) {
@@ -150,29 +162,22 @@ export async function runExperimentLocally(
         playing = undefined;
         const started = await startFor(run, { data, port, note }, (made) => (cluster = made));
         if ('ending' in started) {
-          outcomes.push(started);
-          const failures = outcomes.filter(
-            ({ ending, variant: of }) => ending === 'not-started' && of === variant.name,
-          );
-          if (started.ending !== 'not-started' || failures.length >= STARTS_FAILED_MAX) given.add(variant.name);
+record(started);
           continue;
         }
         playing = variant;
       }
       if (cluster === undefined) continue;
       note(`${variant.name}: seed ${seed}`);
-      const outcome = withTimelineOfFirstSeed(await playOnce(cluster, run, history), experiment);
+      const outcome = await playOnce(cluster, run, history).catch((error: unknown) => outcomeOfThrownError(run, error));
       const broken = brokenRuleIn(cluster);
       const lapse = cluster.faultLapse();
-      // A violation counts under any faults. A measurement does not, and the next seed gets a new cluster.
-      if (lapse !== undefined && broken === undefined && outcome.ending === 'measured') {
-        console.error(`! ${variant.name}, seed ${seed} is not measured: ${lapse}`);
-        outcomes.push(failedRunOutcome(variant.name, seed, 'not-started', lapse));
-        playing = undefined;
-        continue;
-      }
-      outcomes.push(broken === undefined ? outcome : failedRunOutcome(variant.name, seed, 'broken-rule', broken));
-      if (broken !== undefined || outcome.ending !== 'measured') given.add(variant.name);
+      if (broken !== undefined) record(failedRunOutcome(run, 'broken-rule', broken));
+      // A violation counts under any faults, and a measurement does not.
+      else if (lapse !== undefined && outcome.ending !== 'unsafe') record(failedRunOutcome(run, 'not-started', lapse));
+      else record(withTimelineOfFirstSeed(outcome, experiment));
+      // The next seed then gets a new cluster.
+      if (outcomes.at(-1)!.ending !== 'measured') playing = undefined;
     }
   };
   try {
@@ -188,10 +193,11 @@ export async function runExperimentLocally(
  * Starts the nodes, with one retry because the machine may be too busy. Returns a failed outcome if they do not start.
  */
 async function startFor(
-  { world, variant, seed }: ExperimentRun,
+  run: ExperimentRun,
   { data, port, note }: { data: string; port: number; note: (text: string) => void },
   use: (cluster: LocalLabCluster) => void,
 ): Promise<LocalLabCluster | ExperimentRunOutcome> {
+  const { world, variant } = run;
   let why = '';
   for (const attempt of [1, 2]) {
     const cluster = new LocalLabCluster(data, variant, world.pods.waterfall);
@@ -204,15 +210,14 @@ async function startFor(
       await cluster.setConditions(world);
       return cluster;
     } catch (error) {
-      const broken = isFault(error, 'LAB_RULES')
-        ? error.message
-        : (brokenRuleOf(errorMessageOf(error)) ?? brokenRuleIn(cluster));
-      if (broken !== undefined) return failedRunOutcome(variant.name, seed, 'broken-rule', broken);
+      if (isFault(error, 'LAB_RULES')) return outcomeOfThrownError(run, error);
+const broken = brokenRuleOf(errorMessageOf(error)) ?? brokenRuleIn(cluster);
+      if (broken !== undefined) return failedRunOutcome(run, 'broken-rule', broken);
       why = errorMessageOf(error);
       await cluster.down();
     }
   }
-  return failedRunOutcome(variant.name, seed, 'not-started', why);
+  return failedRunOutcome(run, 'not-started', why);
 }
 
 /** With Pods, real nodes get the times of an installed node, as simulated ones have. A local cluster's are shorter. */
@@ -258,10 +263,8 @@ async function playOnce(
   const deployment =
     world.tier === 'nodes' ? await deploy(waterfall?.api(clients.api) ?? clients.api, world) : undefined;
   if (world.tier === 'nodes' && deployment === undefined)
-    return failedRunOutcome(
-      variant.name,
-      seed,
-      'stuck',
+    return failedRunOutcome(run,
+      'not-started',
       `the Pods were not available within ${PODS_READY_MS / 1000} s`,
     );
   await sleep(world.warmupMs);
@@ -282,7 +285,8 @@ async function playOnce(
   await cluster.settleFaults();
   const injected = measureFaults(faults, startedMs);
   await changes;
-  const violations = await clients.judge();
+  const checks = {};
+  const violations = await clients.judge(checks);
   const requests = load.log.measures();
   const ways = waterfall && (await measureLocalWaterfalls(cluster, waterfall, variant));
   const pods = deployment && withWaterfalls(deployment.measures(), ways);
@@ -305,6 +309,7 @@ async function playOnce(
     seed,
     ending: runEndingForViolations(violations) ?? 'measured',
     why: formatViolationReasons(violations),
+checks,
     ...pods,
     ...requests,
     values: {

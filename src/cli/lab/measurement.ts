@@ -1,25 +1,19 @@
 /** `kontiki lab run` and `lab compare` for an experiment that measures variants of Kontiki. */
+import { addAbortListener } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import { basename, resolve } from 'node:path';
+import { basename, resolve, join } from 'node:path';
 import { ExperimentCampaign, worldAndVariantOf } from '#src/lab/campaign.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
+import { causeOfFailedRun, isAcceptedFailure } from '#src/lab/failed-runs.ts';
+import { judgeMeasurement } from '#src/lab/measurement-verdict.ts';
 import { mergeExperimentResults } from '#src/lab/merge.ts';
-import { disqualifyingOutcome, type ExperimentResults } from '#src/lab/results.ts';
-import { renderExperimentReport } from '#src/lab/report.ts';
-import {
-  experimentResultRows,
-  experimentVerdictLines,
-  formatRunsCsv,
-  formatSamplesCsv,
-  hasNoCommonSeeds,
-  initialLeaderTableRows,
-  meetsExpectations,
-  pairedDifferenceRows,
-} from '#src/lab/text.ts';
+import { disqualifyingOutcome, type ExperimentResults, checkExpectations } from '#src/lab/results.ts';
+import { renderMeasurementSections } from '#src/lab/report.ts';
+import { experimentResultRows, formatRunsCsv, formatSamplesCsv, hasNoCommonSeeds, initialLeaderTableRows, pairedDifferenceRows } from '#src/lab/text.ts';
+import type { FindingGroup, LabVerdict } from '#src/lab/verdict/verdict.ts';
 import { waterfallTables } from '#src/lab/waterfall/figure.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { formatTextTable } from '../help.ts';
-import { type CommandOutput, resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
 import {
   readChoiceFlag,
   readIntegerFlag,
@@ -33,13 +27,15 @@ import { EarlyEnd, SIGNALLED } from './early-end.ts';
 import { loadExperimentFile } from './file.ts';
 import { prepareFigureOutput, writeFigures } from './figures.ts';
 import { prepareHistoryFolder } from './history.ts';
+import { refuseIdleFlags } from './idle-flags.ts';
 import { runExperimentLocally } from './local.ts';
+import { findingFileNameOf, replayCommandOf, writeRunFinding } from './saved-finding.ts';
+import { VERDICT_FLAGS, VerdictWriter } from './verdict-writer.ts';
 import { runCampaignOnWorkers, shrinkFailingRunInWorker } from './workers.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
-import { readTextFile } from '#src/host/user-files.ts';
 import { KONTIKI_VERSION } from '#src/node/version.ts';
 
-const OUTPUTS = ['csv', 'samples', 'html', 'json'];
+const OUTPUTS = ['csv', 'samples'];
 
 export async function measurementCommand(
   path: string,
@@ -47,34 +43,66 @@ export async function measurementCommand(
   { compares }: { compares: boolean },
 ): Promise<number> {
   const experiment = withSeeds(await loadExperimentFile(path), flags);
-  const source = readTextFile(path);
-  const outputs = await resolveOutputFlags(flags, OUTPUTS);
+  const writer = await VerdictWriter.open(flags, OUTPUTS);
   const figures = await prepareFigureOutput(flags);
-  const target = readChoiceFlag(flags, 'target', 'simulator', ['simulator', 'local']);
-  const origin = await recordExperimentProvenance(path, target);
   const end = new EarlyEnd();
-  const results = { ...(await play(experiment, flags, end)), origin };
+  const stop = new AbortController();
+  end.onEnd = () => stop.abort();
+  end.isPatient = flags.values['target'] === 'local';
+  const results = await playMeasurement(experiment, { path, flags, signal: stop.signal });
+  if (!stop.signal.aborted && results.origin?.target !== 'local') results.cases = await casesOf(results);
+  printTables(results, writer, compares);
+  writer.add(await withSavedFindings(results, { path, folder: readTextFlag(flags, 'findings', VERDICT_FLAGS.findings.default) }));
   const again = `${KONTIKI_INVOCATION} lab ${compares ? 'compare' : 'run'} ${quoteShellWord(path)}${seedsOf(results)}`;
-  const isWritten = await outputResults(results, outputs, { again, source, compares });
+  const code = await writer.finish(measurementReportOf(results, again));
   if (figures !== undefined) await writeFigures(results, figures);
   end.forget();
   // Exit explicitly, because pending requests to stopped nodes would keep the process alive.
   if (end.signal !== undefined) process.exit(SIGNALLED + end.signal);
-  return isWritten && meetsExpectations(results) ? 0 : 1;
+  return code;
+}
+
+/** Returns the verdict, with the command that replays each open finding. Its outcome does not depend on the saving. */
+async function withSavedFindings(results: ExperimentResults, { path, folder }: { path: string; folder: string }): Promise<LabVerdict> {
+  const { experiment, outcomes, origin } = results;
+  const verdict = judgeMeasurement(results);
+  const save = async (finding: FindingGroup, at: number): Promise<FindingGroup> => {
+    const { cause, isAccepted, lines = [] } = finding;
+    if (isAccepted) return finding;
+    const run = outcomes.find((one) => one.ending !== 'measured' && causeOfFailedRun(one) === cause);
+    const { variant } = run ?? checkExpectations(results).find(({ name }) => cause === `expected ${name}`)!;
+    const { first, count } = experiment.seeds;
+    const played = run === undefined ? { seed: first, seeds: count } : { seed: run.seed, worldHash: run.worldHash };
+    const engine = run?.isHunt ? 'safety' : origin!.target;
+    const file = join(folder, `${findingFileNameOf([experiment.name, variant, `${at + 1}`])}.json`);
+    const hasSteps = run?.traceHash && engine === 'simulator' && ['consensus', 'nodes'].includes(experiment.world.tier);
+    const steps = `step by step: ${KONTIKI_INVOCATION} lab trace ${quoteShellWord(path)} --seed ${played.seed} --variant ${quoteShellWord(variant)}`;
+    try {
+      await writeRunFinding(file, { engine, experiment: path, cause, variant, ...played });
+      return { ...finding, lines: hasSteps ? [...lines, steps] : lines, again: replayCommandOf(file) };
+    } catch (error) {
+      return { ...finding, lines: [...lines, `it could not be saved: ${errorMessageOf(error)}; choose another folder with --findings`] };
+    }
+  };
+  return { ...verdict, findings: await Promise.all(verdict.findings.map(save)) };
 }
 
 /** Compares results that earlier runs have written. */
 export async function compareResultsCommand(paths: readonly string[], flags: ParsedFlags): Promise<number> {
-  const outputs = await resolveOutputFlags(flags, OUTPUTS);
+  const ofRuns = ['seed', 'seeds', 'workers', 'precision', 'target', 'data', 'port', 'history', 'findings'];
+  refuseIdleFlags(flags, ofRuns, 'is for runs, and a comparison of results plays none; leave it out');
+  const writer = await VerdictWriter.open(flags, OUTPUTS);
   const figures = await prepareFigureOutput(flags);
   const all = await Promise.all(
     paths.map(async (path) => ({ name: basename(path, '.json'), results: await resultsFrom(path) })),
   );
   const results = mergeExperimentResults(all);
   const again = `${KONTIKI_INVOCATION} lab compare ${paths.map(quoteShellWord).join(' ')}`;
-  const isWritten = await outputResults(results, outputs, { again, source: '', compares: true });
+  printTables(results, writer, true);
+  writer.add(judgeMeasurement(results));
+  const code = await writer.finish(measurementReportOf(results, again));
   if (figures !== undefined) await writeFigures(results, figures);
-  return isWritten ? 0 : 1;
+  return code;
 }
 
 async function resultsFrom(path: string): Promise<ExperimentResults> {
@@ -99,59 +127,50 @@ function withSeeds(experiment: Experiment, flags: ParsedFlags): Experiment {
   };
 }
 
-async function play(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): Promise<ExperimentResults> {
-  if (readChoiceFlag(flags, 'target', 'simulator', ['simulator', 'local']) === 'local')
-    return playOnMachine(experiment, flags, end);
-  if (flags.values['history'] !== undefined)
-    throw new UsageError('--history records the clients of real nodes; add --target local');
+/** Plays the runs on the target that the flags name. After the signal it returns those that were played. */
+export async function playMeasurement(
+  experiment: Experiment,
+  { path, flags, signal }: { path: string; flags: ParsedFlags; signal: AbortSignal },
+): Promise<ExperimentResults> {
+  const target = readChoiceFlag(flags, 'target', 'simulator', ['simulator', 'local']);
+  const origin = await recordExperimentProvenance(path, target);
+  const startedMs = performance.now();
+  const { outcomes, planned } = await (target === 'local' ? playOnMachine : playOnWorkers)(experiment, flags, signal);
+  const tookMs = Math.round(performance.now() - startedMs);
+  return { experiment, outcomes, version: KONTIKI_VERSION, tookMs, cases: {}, ...(signal.aborted && { planned }), origin };
+}
+
+async function playOnWorkers(experiment: Experiment, flags: ParsedFlags, signal: AbortSignal) {
+  refuseIdleFlags(flags, ['history', 'data', 'port'], 'is for real nodes; add --target local');
+  if (experiment.variants.length < 2) refuseIdleFlags(flags, ['precision'], 'is that of the difference between variants, and there is only one; leave it out');
   const percent = readIntegerFlag(flags, 'precision', 0, { min: 0, max: 100 });
   const campaign = new ExperimentCampaign(experiment, { precision: percent / 100 });
   campaign.requireRuns();
   const count = readIntegerFlag(flags, 'workers', 0, { min: 0, max: 256 });
-  end.onEnd = () => {
+  addAbortListener(signal, () => {
     campaign.stop();
     process.stderr.write('ends after the runs that have begun; again: at once\n');
-  };
-  const startedMs = performance.now();
-  const progress = flags.values['quiet'] === true ? undefined : progressOf(campaign, startedMs);
-  await runCampaignOnWorkers(campaign, {
-    ...(count === 0 ? {} : { count }),
-    ...(progress === undefined ? {} : { progress }),
   });
-  if (progress !== undefined && process.stderr.isTTY) process.stderr.write('\r\x1b[K');
-  const tookMs = Math.round(performance.now() - startedMs);
-  const outcomes = campaign.sorted();
-  const isEarly = end.signal !== undefined;
-  const cases = isEarly ? {} : await casesOf({ experiment, outcomes });
-  return {
-    experiment,
-    outcomes,
-    version: KONTIKI_VERSION,
-    tookMs,
-    cases,
-    ...(isEarly ? { planned: campaign.total } : {}),
-  };
+  await runCampaignOnWorkers(campaign, {
+    ...(count > 0 && { count }),
+    ...(flags.values['quiet'] !== true && { progress: progressOf(campaign, performance.now()) }),
+  });
+  return { outcomes: campaign.sorted(), planned: campaign.total };
 }
 
-async function playOnMachine(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): Promise<ExperimentResults> {
-  const startedMs = performance.now();
-  const data = resolve(readTextFlag(flags, 'data', ''));
-  const port = readIntegerFlag(flags, 'port', 0, { min: 1, max: 64_000 });
-  const note = (text: string): void => void (flags.values['quiet'] === true || process.stderr.write(`${text}\n`));
+async function playOnMachine(experiment: Experiment, flags: ParsedFlags, signal: AbortSignal) {
+  refuseIdleFlags(flags, ['workers', 'precision'], 'is for the simulator: real nodes play all runs, one at a time; leave it out');
   const outcomes = await runExperimentLocally(experiment, {
-    data,
-    port,
-    note,
+    data: resolve(readTextFlag(flags, 'data', '')),
+    port: readIntegerFlag(flags, 'port', 0, { min: 1, max: 64_000 }),
+    note: (text) => void (flags.values['quiet'] === true || process.stderr.write(`${text}\n`)),
     history: await prepareHistoryFolder(readTextFlag(flags, 'history', '')),
-    onEarlyEnd: (stop) => {
-      end.onEnd = stop;
-      end.isPatient = true;
+    onEarlyEnd(stop) {
+      signal.throwIfAborted();
+      addAbortListener(signal, stop);
     },
   });
-  const planned = experiment.variants.length * experiment.seeds.count;
-  const tookMs = Math.round(performance.now() - startedMs);
-  const early = end.signal === undefined ? {} : { planned };
-  return { experiment, outcomes, version: KONTIKI_VERSION, tookMs, cases: {}, ...early };
+  return { outcomes, planned: experiment.variants.length * experiment.seeds.count };
 }
 
 /** Finds the smallest failing test case for each experiment variant that violated a safety property. */
@@ -163,6 +182,7 @@ async function casesOf({
   for (const variant of experiment.variants) {
     const found = disqualifyingOutcome({ outcomes }, variant.name);
     if (found?.ending !== 'unsafe' && found?.ending !== 'stuck') continue;
+    if (isAcceptedFailure(experiment, found)) continue;
     const { tier, profile } = experiment.safety;
     const hunt = found.isHunt === true ? { hunt: { tier, profile } } : {};
     const shrunk = await shrinkFailingRunInWorker({
@@ -194,42 +214,33 @@ function progressOf(campaign: ExperimentCampaign, startedMs: number): () => void
 const seedsOf = ({ experiment: { seeds } }: ExperimentResults): string =>
   ` --seed ${seeds.first} --seeds ${seeds.count}`;
 
-/**
- * Prints the results before writing the output files, so that a full disk loses only the files. Returns false if a file
- * could not be written.
- */
-async function outputResults(
-  results: ExperimentResults,
-  outputs: readonly CommandOutput[],
-  { again, source, compares }: { again: string; source: string; compares: boolean },
-): Promise<boolean> {
-  if (!outputs.some(({ isStdout }) => isStdout)) printResults(results, compares);
-  return writeCommandOutputs(outputs, {
-    csv: () => formatRunsCsv(results),
-    samples: () => formatSamplesCsv(results),
-    html: () => renderExperimentReport(results, { again, source }),
-    json: () => `${JSON.stringify(results)}\n`,
-  });
-}
+export const measurementReportOf = (results: ExperimentResults, again: string) => ({
+  name: results.experiment.name,
+  question: results.experiment.question,
+  again,
+  source: results.origin?.source ?? '',
+  sections: () => renderMeasurementSections(results),
+  json: () => results,
+  texts: { csv: () => formatRunsCsv(results), samples: () => formatSamplesCsv(results) },
+});
 
-function printResults(results: ExperimentResults, compares: boolean): void {
+function printTables(results: ExperimentResults, { print }: VerdictWriter, compares: boolean): void {
   const { experiment, outcomes, tookMs } = results;
   const virtualMs = outcomes.reduce((sum, one) => sum + one.virtualMs, 0);
-  if (experiment.question !== '') console.log(experiment.question);
+  if (experiment.question !== '') print(experiment.question);
   const seconds = Math.max(0.001, tookMs / 1000);
   const pace =
     virtualMs === 0 || results.origin?.target === 'local'
       ? ''
       : `, ${(virtualMs / 1000 / seconds).toFixed(0)} s of virtual time a second`;
-  console.log(`${experiment.name}: ${outcomes.length} runs in ${seconds.toFixed(1)} s${pace}\n`);
+  print(`${experiment.name}: ${outcomes.length} runs in ${seconds.toFixed(1)} s${pace}\n`);
   const tables = [
     experimentResultRows(results),
     ...(compares ? [pairedDifferenceRows(results)] : []),
     initialLeaderTableRows(results),
   ];
-  for (const rows of tables) if (rows.length > 1) console.log(`${formatTextTable(rows)}\n`);
+  for (const rows of tables) if (rows.length > 1) print(`${formatTextTable(rows)}\n`);
   for (const { title, rows, note } of waterfallTables(results))
-    console.log(`${title}\n${formatTextTable(rows)}\n${note}\n`);
-  if (compares && hasNoCommonSeeds(results)) console.log('! no differences: no seed was played with two variants');
-  for (const line of experimentVerdictLines(results)) console.log(line);
+    print(`${title}\n${formatTextTable(rows)}\n${note}\n`);
+  if (compares && hasNoCommonSeeds(results)) print('! no differences: no seed was played with two variants');
 }

@@ -2,13 +2,13 @@
 import { readFile } from 'node:fs/promises';
 import { readFederationCrds } from '#src/host/manifests.ts';
 import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import { outcomeOfThrownError } from '#src/lab/failed-runs.ts';
 import { shrinkFailingRun } from '#src/lab/shrink.ts';
 import type { RunObserver } from '#src/lab/simulated/observed-group.ts';
 import type { ShrunkFailingRun } from '#src/lab/results.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { createDeterministicRunner } from '#src/sim/deterministic-code.ts';
 import { consensusCoreTimingOf, runConsensusExperiment, type LabHost } from '#src/lab/simulated/run.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
 import { resolvePlantedBugs } from './programs.ts';
 import { runWithRandomFaults, shrinkRandomFaultRun, FAILURE_SHRINK_MS_MAX } from './safety.ts';
 import { loadFreshModuleExport, loadRaftRules } from '#src/host/rules-module.ts';
@@ -35,30 +35,17 @@ export class ExperimentRunner {
     { watch, observer }: Pick<LabHost, 'watch' | 'observer'> = {},
   ): Promise<ExperimentRunOutcome> {
     const run = resolvePlantedBugs(given);
-    const { variant, seed } = run;
-    let rules: Partial<RaftRules> | undefined;
     try {
       if (run.hunt !== undefined) return await runWithRandomFaults(run);
-      rules = await loadRaftRules(variant.rules);
+      const rules = await loadRaftRules(run.variant.rules);
       if (run.world.tier === 'nodes') return await withNodes(run, { rules, observer });
       if (run.world.tier === 'federation') return await withSites(run);
-      if (run.world.tier === 'scheduler') return await withWorkload(run, await loadFreshModuleExport(variant.policy));
+      if (run.world.tier === 'scheduler') return await withWorkload(run);
+      const core = await loadConsensusCore(run.variant.core, { pace: consensusCoreTimingOf(run.variant.settings), rules });
+      const host = createSimHost();
+      return await runConsensusExperiment(run, rules, { ...host, watch, observer }, core).finally(() => host.close());
     } catch (error) {
-      return failedRunOutcome(variant.name, seed, 'broken-rule', errorMessageOf(error));
-    }
-    const host = createSimHost();
-    try {
-      const core = await loadConsensusCore(variant.core, { pace: consensusCoreTimingOf(variant.settings), rules });
-      return await runConsensusExperiment(run, rules, { ...host, watch, observer }, core);
-    } catch (error) {
-      return failedRunOutcome(
-        variant.name,
-        seed,
-        'broken-rule',
-        (error instanceof Error && error.stack) || errorMessageOf(error),
-      );
-    } finally {
-      host.close();
+      return outcomeOfThrownError(run, error);
     }
   }
 }
@@ -79,7 +66,8 @@ async function withNodes(
   return await runAsyncSimulation((settle) => runFullNodeExperiment(run, modules, { settle, observer }));
 }
 
-async function withWorkload(run: ExperimentRun, policy: unknown): Promise<ExperimentRunOutcome> {
+async function withWorkload(run: ExperimentRun): Promise<ExperimentRunOutcome> {
+  const policy = await loadFreshModuleExport(run.variant.policy);
   const { runSchedulerWorkload } = await import('#src/lab/workload/play.ts');
   const { generateSchedulerWorkload, readSchedulerWorkload } = await import('#src/lab/workload/workload.ts');
   const { pods, nodes } = run.world.workload ?? {};
@@ -103,24 +91,4 @@ async function withSites(run: ExperimentRun): Promise<ExperimentRunOutcome> {
   const { runFederationExperiment } = await import('#src/lab/simulated/sites-run.ts');
   const federationKinds = await readFederationCrds();
   return await runAsyncSimulation((settle) => runFederationExperiment(run, { federationKinds, settle }));
-}
-
-/** Builds the outcome of a run that could not be executed. */
-export function failedRunOutcome(
-  variant: string,
-  seed: number,
-  ending: ExperimentRunOutcome['ending'],
-  why: string,
-): ExperimentRunOutcome {
-  return {
-    variant,
-    seed,
-    ending,
-    why: [why],
-    values: {},
-    samples: {},
-    virtualMs: 0,
-    worldHash: '',
-    traceHash: '',
-  };
 }

@@ -1,5 +1,6 @@
 /** The flags of `lab run` for each kind of experiment; those for applications are in application/flags.ts. */
 import { APPLICATION_RUN_FLAGS } from './application/flags.ts';
+import { VERDICT_FLAGS } from './verdict-writer.ts';
 
 export const LAB_DATA_FLAG = {
   type: 'string',
@@ -19,14 +20,12 @@ export const MEASUREMENT_FLAGS = {
   },
   csv: { type: 'string', value: 'FILE', meaning: 'one row per run (- for stdout)' },
   samples: { type: 'string', value: 'FILE', meaning: 'one row per value (- for stdout)' },
-  json: { type: 'string', value: 'FILE', meaning: 'everything, for lab compare and lab pack (- for stdout)' },
   figures: { type: 'string', value: 'DIR', meaning: 'each figure as SVG and PDF, for a paper' },
   font: {
     type: 'string',
     value: 'FILE',
     meaning: 'the TrueType font that the PDF figures embed (default: one of this machine)',
   },
-  html: { type: 'string', value: 'FILE', meaning: 'write a self-contained report with plots' },
   target: {
     type: 'string',
     value: 'TARGET',
@@ -46,7 +45,7 @@ export const MEASUREMENT_FLAGS = {
     value: 'DIR',
     meaning: 'with --target local: add clients, and write what they see for the outside judge',
   },
-  quiet: { type: 'boolean', meaning: 'do not show progress' },
+  ...VERDICT_FLAGS,
 } as const;
 
 export const CONTROLLER_FLAGS = {

@@ -17,8 +17,8 @@ export const FAILURE_SHRINK_MS_MAX = 60_000;
 
 export async function runWithRandomFaults(run: ExperimentRun): Promise<ExperimentRunOutcome> {
   if (run.hunt?.tier === 'nodes') return huntNodes(run);
-  const { violations, virtualMs, counts, traceHash } = await runConsensusCase(caseOf(run));
-  return outcomeOf(run, { violations, virtualMs, traceHash, counts: { ...counts } });
+  const result = await runConsensusCase(caseOf(run));
+  return outcomeOf(run, { ...result, counts: { ...result.counts } });
 }
 
 async function huntNodes(run: ExperimentRun): Promise<ExperimentRunOutcome> {
@@ -36,7 +36,7 @@ async function huntNodes(run: ExperimentRun): Promise<ExperimentRunOutcome> {
 
 function outcomeOf(
   { variant, seed }: ExperimentRun,
-  found: Pick<ConsensusSimResult, 'virtualMs' | 'traceHash'> & {
+  found: Pick<ConsensusSimResult, 'virtualMs' | 'traceHash' | 'applied' | 'models'> & {
     violations: { kind: string; message: string }[];
     counts: Record<string, number>;
   },
@@ -49,6 +49,8 @@ function outcomeOf(
     why: formatViolationReasons(found.violations),
     values: found.counts,
     samples: {},
+checks: found.applied,
+models: found.models,
     virtualMs: found.virtualMs,
     worldHash: '',
     traceHash: found.traceHash,

@@ -6,10 +6,11 @@ import { fork } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { ExperimentCampaign } from '#src/lab/campaign.ts';
 import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import { failedRunOutcome } from '#src/lab/failed-runs.ts';
 import type { ShrunkFailingRun } from '#src/lab/results.ts';
-import { failedRunOutcome } from './player.ts';
 import { claimCompileCacheDirectory } from '#src/host/compile-cache.js';
 
 /**
@@ -23,6 +24,9 @@ const SILENCE_MS_MAX = 20_000;
  * them.
  */
 const READINGS_MAX = 500;
+
+/** How often a run is begun whose worker dies, as under a limit of memory. Runs repeat exactly, so nothing is lost. */
+const ATTEMPTS_MAX = 3;
 
 const POLL_MS = 200;
 /** The length of a tick in /proc (USER_HZ). */
@@ -65,7 +69,7 @@ class Worker {
   readonly #silenceMs: number;
   #waiting: { answer: (answer: Answer) => void; gone: (why: string) => void } | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #isSilent = false;
+  isSilent = false;
   readonly #isReady: Promise<void>;
 
   constructor(silenceMs: number) {
@@ -78,8 +82,8 @@ class Worker {
       else this.#waiting?.answer(answer);
     });
     this.#child.on('exit', (code, signal) => {
-      const silent = `no sign of life for ${silenceMs / 1000} s: a rule does not return`;
-      this.#waiting?.gone(this.#isSilent ? silent : `its process ended with ${signal ?? `code ${code}`}`);
+      const silent = `no sign of life for ${silenceMs / 1000} s`;
+      this.#waiting?.gone(this.isSilent ? silent : `its process ended with ${signal ?? `code ${code}`}`);
       resolve();
     });
   }
@@ -92,7 +96,7 @@ class Worker {
         this.#waiting = { answer: resolve, gone: (why) => reject(new Error(why)) };
         if (!this.#child.connected) return reject(new Error('its process ended before the run'));
         this.#listen();
-        this.#child.send({ run, shrinks });
+        this.#child.send({ run, shrinks }, (error) => error && reject(error));
       });
     } finally {
       this.#waiting = undefined;
@@ -116,7 +120,7 @@ class Worker {
       const leftMs = untilMs - cpuMsOf(this.#child.pid);
       if (leftMs > 0) this.#timer = setTimeout(checkHeartbeat, Math.max(POLL_MS, leftMs));
       else {
-        this.#isSilent = true;
+        this.isSilent = true;
         this.#child.kill('SIGKILL');
       }
     };
@@ -140,13 +144,22 @@ export async function runCampaignOnWorkers(
       worker = undefined;
       readings = 0;
     };
-    for (let run = campaign.next(); run !== undefined; run = campaign.next()) {
-      worker ??= new Worker(silenceMs);
-      const answer = await worker.ask(run, false).catch((error: Error) => {
+    const play = async (run: ExperimentRun, attempt = 1): Promise<ExperimentRunOutcome> => {
+      const asked = (worker ??= new Worker(silenceMs));
+      try {
+        return (await asked.ask(run, false)).outcome!;
+      } catch (error) {
         worker = undefined;
-        return { outcome: { ...failedRunOutcome(run.variant.name, run.seed, 'hung', error.message), ...huntOf(run) } };
-      });
-      if (answer.outcome !== undefined) campaign.done(answer.outcome);
+        const why = errorMessageOf(error);
+        const { rules, core, policy, lifecycle } = run.variant;
+        if (asked.isSilent && (rules ?? core ?? policy ?? lifecycle) !== undefined)
+          return failedRunOutcome(run, 'hung', `${why}: a rule does not return`);
+        if (attempt < ATTEMPTS_MAX) return await play(run, attempt + 1);
+        return failedRunOutcome(run, 'not-started', `${why}, in ${attempt} attempts; fewer --workers need less memory`);
+      }
+    };
+    for (let run = campaign.next(); run !== undefined; run = campaign.next()) {
+      campaign.done(await play(run));
       progress();
       if ((run.variant.rules ?? run.variant.policy ?? run.variant.lifecycle) !== undefined) readings += 1;
       if (readings >= READINGS_MAX) end();
@@ -155,9 +168,6 @@ export async function runCampaignOnWorkers(
   };
   await Promise.all(Array.from({ length: count }, work));
 }
-
-const huntOf = ({ hunt }: ExperimentRun): Pick<ExperimentRunOutcome, 'isHunt'> =>
-  hunt === undefined ? {} : { isHunt: true };
 
 /**
  * Uses a worker process to shrink this run to the smallest test case with the same outcome. Returns undefined if there

@@ -13,6 +13,7 @@ import {
   type WriteOperation,
 } from '#src/sim/history.ts';
 import { RequestLog } from '#src/lab/request-log.ts';
+import { countRunCheck, type RunCheckCounts } from '#src/sim/run-checks.ts';
 import type { ExperimentApi } from './experiment-api.ts';
 import type { TimelineRequest } from '#src/lab/timeline-data.ts';
 
@@ -86,8 +87,9 @@ export class ApiLoadGenerator {
   }
 
   /** Checks the history together with the final state of each node. */
-  judge(finals: FinalNodeState[]): SimViolation[] {
-    return checkClientHistory({ writes: this.#writes, reads: this.#reads, watches: [], finals });
+  judge(finals: FinalNodeState[], applied: RunCheckCounts): SimViolation[] {
+    countRunCheck(applied, 'recovery');
+    return checkClientHistory({ writes: this.#writes, reads: this.#reads, watches: [], finals }, applied);
   }
 
   async #write({ member }: Request, key: string, valueBytes: number): Promise<TimelineRequest['outcome']> {

@@ -16,6 +16,7 @@ import { decodeTextValue, encodeTextValue } from '#src/sim/consensus/clients.ts'
 import type { RaftGroupProcess } from '#src/sim/consensus/group-state.ts';
 import type { SimRaftGroup } from '#src/sim/consensus/group.ts';
 import type { TimelineRequest } from '#src/lab/timeline-data.ts';
+import { countRunCheck } from '#src/sim/run-checks.ts';
 
 /** The time after which a client stops retrying a request. */
 const giveUpMs = 10_000;
@@ -117,6 +118,7 @@ export class RaftGroupLoadGenerator {
         return { token: decodeTextValue(value), revision: value?.modRevision ?? 0 };
       },
       done: ({ token, revision }) => {
+        if (!isLocal && newest > 0) countRunCheck(this.#group.applied, 'reads');
         if (revision < newest) this.log.counts.staleReads += 1;
         if (revision < newest && !isLocal)
           this.#group.report({
@@ -133,6 +135,7 @@ export class RaftGroupLoadGenerator {
 
   #know(key: string, revision: number, token: string): void {
     if (revision > (this.#newest.get(key) ?? 0)) this.#newest.set(key, revision);
+    countRunCheck(this.#group.applied, 'revisions');
     const before = this.#written.get(revision);
     if (before === undefined) this.#written.set(revision, token);
     else if (before !== token)
@@ -250,6 +253,8 @@ export function runEndingForViolations(violations: Found): ExperimentRunEnding |
   if (first === undefined) return undefined;
   // A broken user-defined rule takes precedence, because all other violations may follow from it.
   if (violations.some(({ kind }) => kind === 'rule')) return 'broken-rule';
+  // An exception in the simulator's or Kontiki's own code says nothing about the variant.
+  if (first.kind === 'mistake') return 'not-started';
   return first.kind === 'liveness' ? 'stuck' : 'unsafe';
 }
 

@@ -21,6 +21,7 @@ import { createEventTraceHash } from '#src/sim/state-checks.ts';
 import { ApiLoadGenerator } from './api-load.ts';
 import { ConsensusMeter } from './consensus-meter.ts';
 import { DeploymentClient } from './deployment.ts';
+import { formatViolationReasons, runEndingForViolations } from './load.ts';
 import { ExperimentCluster, FOUNDING_MS, type VariantModules } from './nodes/cluster.ts';
 import { createNodeFaultTarget } from './nodes/faults.ts';
 import { StoredPodMeter } from './nodes/stored-pods.ts';
@@ -28,6 +29,7 @@ import type { RunObserver } from './observed-group.ts';
 import { podHostsOfCluster, RunningPodMeter } from './running-pods.ts';
 import { withWaterfalls } from './waterfall-meter.ts';
 
+export const PODS_DO_NOT_RUN = "the Pods do not run; a simulated node has 8 cores for 'pods.replicas' times 'pods.cpu'";
 const whyMax = 3;
 /** The time after the end of the run within which all nodes must reach the same state. */
 const levelMs = 60_000;
@@ -46,12 +48,14 @@ export async function runFullNodeExperiment(
   const cluster = new ExperimentCluster(run, modules, settle);
   const { sim } = cluster;
   let measured: Measured = { values: {}, samples: {} };
+  let hasBegun = false;
+  const onBegin = (): void => void (hasBegun = true);
   await sim.play(async () => {
     await cluster.found();
-    if (cluster.moduleFaults.size === 0) measured = await measure(cluster, run, { policy: modules.policy, observer });
+    if (cluster.moduleFaults.size === 0) measured = await measure(cluster, run, { policy: modules.policy, observer, onBegin });
   });
   await cluster.replicas.close();
-  const [ending, why] = endingOfFullNodeRun(sim.violations, [...cluster.moduleFaults]);
+  const [ending, why] = endingOfFullNodeRun(sim.violations, { hasBegun, moduleFaults: [...cluster.moduleFaults] });
   const planned = createEventTraceHash();
   planned.text(timedFaultsAsText(run.world, run.seed));
   return {
@@ -60,6 +64,8 @@ export async function runFullNodeExperiment(
     ending,
     why,
     ...measured,
+checks: sim.applied,
+models: [...sim.models],
     virtualMs: Math.round(sim.world.nowMs()),
     worldHash: planned.digest(),
     traceHash: sim.trace.digest(),
@@ -69,7 +75,7 @@ export async function runFullNodeExperiment(
 async function measure(
   cluster: ExperimentCluster,
   run: ExperimentRun,
-  { policy, observer }: { policy: unknown; observer: RunObserver | undefined },
+  { policy, observer, onBegin }: { policy: unknown; onBegin: () => void; observer: RunObserver | undefined },
 ): Promise<Measured> {
   const { world, seed } = run;
   const { sim, replicas, moduleFaults } = cluster;
@@ -80,7 +86,8 @@ async function measure(
   const deployment = new DeploymentClient(cluster.waterfall?.api(api) ?? api, world);
   const pods = new RunningPodMeter(podHostsOfCluster(sim), world.pods.replicas);
   inBackground(deployment.create(schedulerNameOf(policy)));
-  await sim.demand('the Pods do not run', FOUNDING_MS, () => isBroken() || pods.running() === world.pods.replicas);
+  await sim.demand(PODS_DO_NOT_RUN, FOUNDING_MS, () => isBroken() || pods.running() === world.pods.replicas);
+  onBegin();
 
   const meter = new ConsensusMeter(replicas, run, cluster.work);
   const stored = new StoredPodMeter(sim.nodes, world.pods);
@@ -139,17 +146,14 @@ actedFaults: injected.actedFaults,
   };
 }
 
-/** How a run with these violations ended, and why. */
+/** How a run with these violations ended, and why. It has begun when its nodes and Pods have run. */
 export function endingOfFullNodeRun(
   violations: readonly SimViolation[],
-  moduleFaults: readonly string[] = [],
+  { hasBegun, moduleFaults = [] }: { hasBegun: boolean; moduleFaults?: readonly string[] },
 ): [ExperimentRunEnding, string[]] {
-  const [first] = violations;
-  const why = violations.slice(0, whyMax).map(({ kind, message }) => `${kind}: ${message.split('\n')[0]}`);
-  if (first !== undefined && first.kind !== 'liveness' && !(first.kind === 'mistake' && moduleFaults.length > 0))
-    return ['unsafe', why];
-  if (moduleFaults.length > 0) return ['broken-rule', moduleFaults.slice(0, whyMax)];
-  return first === undefined ? ['measured', []] : ['stuck', why];
+  const ending = runEndingForViolations(violations) ?? 'measured';
+  if (ending !== 'unsafe' && moduleFaults.length > 0) return ['broken-rule', moduleFaults.slice(0, whyMax)];
+  return [ending === 'stuck' && !hasBegun ? 'not-started' : ending, formatViolationReasons(violations)];
 }
 
 /**
@@ -163,7 +167,7 @@ async function judge(cluster: SimCluster, load: ApiLoadGenerator): Promise<void>
     haveSameAppliedIndex(cluster);
   if (!(await cluster.until(() => cluster.violations.length > 0 || isMended(), levelMs)))
     cluster.report({ kind: 'liveness', message: `${levelMs} ms after the end the nodes have not applied the same` });
-  for (const violation of load.judge(readFinalNodeStates(cluster))) cluster.report(violation);
+  for (const violation of load.judge(readFinalNodeStates(cluster), cluster.applied)) cluster.report(violation);
 }
 
 /** The scheduler name of the policy, which its Pods must have. */

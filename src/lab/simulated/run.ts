@@ -28,7 +28,7 @@ import { watchLeaderSpeed } from './slow-leader.ts';
 
 /** The time that pending requests get to complete after the measured period. */
 const settleMs = 15_000;
-/** The event limit of a run. A run that exceeds it is stuck in a message loop. */
+/** The event limit of a run. */
 const stepsMax = 20_000_000;
 
 /** The number of attempts to transfer leadership to the chosen member before the load starts. */
@@ -51,6 +51,7 @@ export async function runConsensusExperiment(
   const links = new ExperimentLinks(world, seed);
   const work = world.work && new ProcessWork(group.world, world.work, [...group.nodes.keys()]);
   group.network.work = work;
+  if (work) group.models.add('the cost of work');
   // The network numbers members as it first meets them, and link conditions number them by name.
   for (const id of group.nodes.keys()) group.network.place(id);
   group.network.conditions = links;
@@ -100,6 +101,8 @@ actedFaults: injected.actedFaults,
     samples: { ...consensus.samples, ...clients.samples },
     timeline: buildRunTimeline({ world, requests: load.log.requests, faults: injected.timeline, leaders }),
     adaptations: { ...consensus.adaptations, ...injected.adaptations },
+    checks: group.applied,
+    models: [...group.models],
     variant: variant.name,
     seed,
     virtualMs: Math.round(group.world.nowMs()),
@@ -148,7 +151,7 @@ function endingOf(group: SimRaftGroup, isLeaderless: boolean): [ExperimentRunEnd
   const { violations } = group;
   const ending = runEndingForViolations(violations);
   if (ending !== undefined) return [ending, formatViolationReasons(violations)];
-  if (group.steps > stepsMax) return ['hung', [`more than ${stepsMax} events`]];
+  if (group.steps > stepsMax) return ['not-started', [`it has reached the limit of ${stepsMax} events; shorten 'duration', or lower 'load'`]];
   if (isLeaderless) return ['leaderless', ['nobody led at any time']];
   return ['measured', []];
 }

@@ -13,7 +13,7 @@ import { FederationInvariantChecks } from '#src/sim/sites/rules.ts';
 import { SimFederationUsers } from '#src/sim/sites/users.ts';
 import { type SimSite, SimSites } from '#src/sim/sites/sites.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
-import { endingOfFullNodeRun } from './nodes-run.ts';
+import { endingOfFullNodeRun, PODS_DO_NOT_RUN } from './nodes-run.ts';
 import { type PodMeterNodes, RunningPodMeter } from './running-pods.ts';
 import { createSiteFaultTarget } from './site-target.ts';
 
@@ -71,7 +71,7 @@ export async function runFederationExperiment(run: ExperimentRun, host: SitesHos
     await sites.form();
     rules.begin();
     void shop.found();
-    await sites.demand('not all replicas run', SETTLED_MS, () => rules.unsettled().length === 0);
+    await sites.demand(PODS_DO_NOT_RUN, SETTLED_MS, () => rules.unsettled().length === 0);
     rules.founded();
     await sites.pass(world.warmupMs);
     beganMs = sites.world.nowMs();
@@ -80,7 +80,7 @@ export async function runFederationExperiment(run: ExperimentRun, host: SitesHos
     await sites.pass(world.durationMs);
   });
   pods.end();
-  const [ending, why] = endingOfFullNodeRun(sites.violations);
+  const [ending, why] = endingOfFullNodeRun(sites.violations, { hasBegun: beganMs > 0 });
   const trace = createEventTraceHash();
   trace.text(timedFaultsAsText(world, seed));
 const { values, actedFaults } = measureFaults(faults, beganMs);
@@ -91,6 +91,8 @@ const { values, actedFaults } = measureFaults(faults, beganMs);
     why,
     values: { ...pods.values(), idleFaults: values.idleFaults },
 actedFaults,
+checks: sites.applied,
+models: [...new Set(sites.all.flatMap(({ cluster }) => [...cluster.models]))],
     samples: { replacedMs: pods.replacedMs },
     gaps: pods.gaps.map(([fromMs, toMs]) => [fromMs - beganMs, toMs - beganMs]),
     virtualMs: Math.round(sites.world.nowMs()),

@@ -79,6 +79,7 @@ export function runSchedulerWorkload(
     else endS = own(() => replay(cluster, workload, waitS));
     Object.assign(values, cluster.measures(endS));
   } catch (error) {
+    if (exported === undefined) throw error;
     why = [errorMessageOf(error)];
   }
   return {
@@ -87,6 +88,7 @@ export function runSchedulerWorkload(
     ending: why.length === 0 ? 'measured' : 'broken-rule',
     why,
     values,
+models: ['nodes', 'GPUs', "the scheduler's queue"],
     samples: waitS.length === 0 ? {} : { waitS },
     virtualMs: endS * 1000,
     worldHash: '',

@@ -110,7 +110,7 @@ function ResultsView({ results }: { results: LabResultsView }): JSX.Element {
     <>
       <section class="card">
         <h2>
-          {title} {headline !== undefined && <StatusBadge state={headline} tone={isAsExpected ? 'good' : 'bad'} />}
+          {title} <StatusBadge state={headline} tone={isAsExpected ? 'good' : 'bad'} />
         </h2>
         {question !== '' && <p>{question}</p>}
         <ul class="verdicts">

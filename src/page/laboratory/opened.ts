@@ -1,4 +1,5 @@
 /** Reads the files of the laboratory: results of experiments, and traces of runs (docs/laboratory.md). Pure. */
+import { judgeMeasurement } from '#src/lab/measurement-verdict.ts';
 import { mergeExperimentResults } from '#src/lab/merge.ts';
 import {
   reportedMeasures,
@@ -7,14 +8,9 @@ import {
   disqualifyingOutcome,
   type ExperimentResults,
 } from '#src/lab/results.ts';
-import {
-  expectationHeadline,
-  experimentResultRows,
-  experimentVerdictLines,
-  meetsExpectations,
-  pairedDifferenceRows,
-} from '#src/lab/text.ts';
+import { experimentResultRows, pairedDifferenceRows } from '#src/lab/text.ts';
 import type { RunTrace, TraceStep } from '#src/lab/trace.ts';
+import { formatVerdict } from '#src/lab/verdict/text.ts';
 
 export interface OpenedFileText {
   name: string;
@@ -26,8 +22,7 @@ export interface LabResultsView {
   title: string;
   question: string;
   isAsExpected: boolean;
-  /** The headline; undefined if nothing was expected and nothing went wrong. */
-  headline: string | undefined;
+  headline: string;
   verdicts: string[];
   /** The tables of figures and differences. The first row of each holds the column titles. */
   figures: string[][];
@@ -96,12 +91,13 @@ function shownOf(results: ExperimentResults): LabResultsView {
   const names = experiment.variants
     .map(({ name }) => name)
     .filter((name) => disqualifyingOutcome(results, name) === undefined);
+  const verdict = judgeMeasurement(results);
   return {
     title: experiment.name,
     question: experiment.question,
-    isAsExpected: meetsExpectations(results),
-    headline: expectationHeadline(results),
-    verdicts: experimentVerdictLines(results),
+    isAsExpected: verdict.outcome === 'passed',
+    headline: verdict.outcome.replace('-', ' '),
+    verdicts: formatVerdict(verdict),
     figures: experimentResultRows(results),
     differences: names.length > 1 ? pairedDifferenceRows(results) : [],
     measures: reportedMeasures(results)

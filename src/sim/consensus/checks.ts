@@ -8,6 +8,7 @@ import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
 import { createClusterChecker, isDurableOnQuorum } from '#src/consensus/raft/invariants.ts';
 import { configurationInEntry, type Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
+import { countRunCheck } from '../run-checks.ts';
 import type { RaftGroupNode, RaftGroupState } from './group-state.ts';
 import type { PeerMessageDelivery } from './network.ts';
 import { findRaftRuleViolations, VoteRuleChecks } from './rules.ts';
@@ -97,6 +98,7 @@ export class RaftGroupChecks {
 
   decided(id: NodeId, slot: number, command: Uint8Array): void {
     this.done += 1;
+    countRunCheck(this.#group.applied, 'decisions');
     this.#decisions.decided(id, slot, command);
     this.#commitMax = Math.max(this.#commitMax, slot);
   }
@@ -149,6 +151,7 @@ export class RaftGroupChecks {
       });
     }
     if (!changed) return;
+    countRunCheck(this.#group.applied, 'raft');
     const rafts: Raft[] = [];
     for (const node of this.#group.running()) rafts.push(node.process.replica.raft);
     for (const message of this.#checker.check(rafts)) this.#group.report({ kind: 'consensus', message });
@@ -291,6 +294,7 @@ export class RaftGroupChecks {
     const { appliedIndex } = store;
     const hash = store.stateHash();
     const known = this.#hashes.get(appliedIndex);
+    if (known !== undefined) countRunCheck(this.#group.applied, 'states');
     if (known === undefined) {
       this.#group.trace.number(hash);
       this.#hashes.set(appliedIndex, { hash, by: id });

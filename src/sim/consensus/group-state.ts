@@ -7,6 +7,7 @@ import type { SimDisk, SimDiskMedium } from '../disk.ts';
 import type { SimViolation } from '../history.ts';
 import type { SimLog } from '../log.ts';
 import type { Prng } from '../random.ts';
+import type { RunCheckCounts } from '../run-checks.ts';
 import type { EventTraceHash } from '../state-checks.ts';
 import type { ConsensusSimParams } from './knobs.ts';
 import type { SimPeerNetwork } from './network.ts';
@@ -46,6 +47,7 @@ export interface RaftGroupNode {
 export type RunningRaftGroupNode = RaftGroupNode & { process: RaftGroupProcess & { replica: Replica } };
 
 export interface RaftGroupState {
+  readonly applied: RunCheckCounts;
   readonly world: SimWorld;
   readonly prng: Prng;
   readonly trace: EventTraceHash;

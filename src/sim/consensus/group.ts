@@ -220,6 +220,7 @@ export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState
   #create(node: RaftGroupNode, process: RaftGroupProcess): Promise<Replica> {
     const { id } = node;
     const peers = this.network.enter(id, process.clock);
+    this.models.add('links between replicas');
     const { knobs, mutations, core } = this.#options;
     const founders = this.#founders;
     if (core !== undefined) return this.#host(core, { node, process, peers });
@@ -264,6 +265,7 @@ export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState
     const prng = this.prng.fork(`${self}/${incarnation}/random`);
     const records = this.#records.get(self) ?? [];
     this.#records.set(self, records);
+    this.models.add("a core's host");
     return createConsensusCoreHost({
       maker,
       self,
@@ -301,6 +303,7 @@ export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState
       },
       ...(node.medium ? { medium: node.medium } : {}),
     });
+    this.models.add('clock').add('disk');
     disk.faults.lies = this.lying.has(node.id);
     return {
       clock,

@@ -14,6 +14,7 @@ import type { CoreMaker, ConsensusCoreChoice } from '../cores/core.ts';
 import type { RecordedSimFault, SimHost } from '../engine.ts';
 import type { FaultProfile } from '../faults.ts';
 import type { SimViolation } from '../history.ts';
+import { countRunCheck, type RunCheckCounts } from '../run-checks.ts';
 import { RaftGroupFaultInjector } from './faults.ts';
 import { mustRejoinRaftGroup, SimRaftGroup } from './group.ts';
 import { type ConsensusSimParams, randomConsensusSimParams } from './knobs.ts';
@@ -75,6 +76,8 @@ export interface ConsensusSimResult {
   seed: number;
   virtualMs: number;
   counts: ConsensusSimCounts;
+  applied: RunCheckCounts;
+  models: string[];
   faultsByKind: Partial<Record<InjectedFaultKind, number>>;
   marks: Record<string, number>;
   violations: SimViolation[];
@@ -163,6 +166,8 @@ export async function simulateConsensusCase(
     seed,
     virtualMs: Math.round(group.world.nowMs()),
     counts: countsOf(group, workload),
+    applied: group.applied,
+    models: [...group.models],
     faultsByKind: faults.byKind,
     marks: Object.fromEntries([...group.marks].sort(([a], [b]) => (a < b ? -1 : 1))),
     violations: group.violations,
@@ -278,7 +283,10 @@ export async function healAndCheckRaftGroup(
   }
   await group.demand('the members have not applied the same', levelMs, () => isLevel(group));
   compareDeeply(group);
+  countRunCheck(group.applied, 'recovery');
   if (group.violations.length === 0) workload.judge();
+  const { registers, lists: transactions, events: watches } = workload.judged;
+  Object.assign(group.applied, { registers, transactions, watches });
 }
 
 /** Returns how long a member with a torn write waits for a voter that is not in the healed quorum. */

@@ -12,6 +12,7 @@ import {
   readFederationRecords,
 } from '#src/federation/shared-records.ts';
 import type { ClusterPlacementRecord } from '#src/federation/workloads/records.ts';
+import { countRunCheck } from '../run-checks.ts';
 import type { SimRuntimeHost } from '../runtime-host.ts';
 import {
   federationKeyOfWorkload,
@@ -136,6 +137,7 @@ export class FederationInvariantChecks {
     const wanted = Math.min(this.#shop.wanted[workload], this.#shop.inForce(workload) ?? 0);
     const answering = this.answering(workload);
     const least = Math.min(wanted, this.#reached.get(workload) ?? 0);
+    if (least > 0) countRunCheck(this.#sites.applied, 'replicas');
     if (answering < least) {
       const counts = formatSiteCounts(this.running.counts(workload));
       const message = `${answering} replicas of ${workload} answer, and ${least} are wanted and were there (${counts})`;
@@ -178,6 +180,7 @@ export class FederationInvariantChecks {
 
   #compare(key: string, before: ClusterPlacementRecord, now: ClusterPlacementRecord): void {
     if (now.uid !== before.uid) return;
+    countRunCheck(this.#sites.applied, 'placements');
     if (now.generation < before.generation) {
       const message = `the placement of ${key} is that of generation ${now.generation} again, after ${before.generation}`;
       this.#sites.report({ kind: 'lost', message });

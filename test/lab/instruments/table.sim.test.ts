@@ -1,7 +1,10 @@
 /** The table of instruments (table.ts): that it is complete, every refusal, and the columns whose runs are quick. */
 import test from 'ava';
 import { requireLocalTargetSupport } from '#src/cli/lab/local.ts';
+import { ExperimentRunner } from '#src/cli/lab/player.ts';
+import { ExperimentCampaign } from '#src/lab/campaign.ts';
 import { EXPERIMENT_FAULTS } from '#src/lab/experiment.ts';
+import { reportPageOf } from '../reports.ts';
 import { assertActs, assertMeasures, type Column, COLUMNS, experimentOf, refusalOf, ROWS } from './table.ts';
 
 /** Returns the names that the reader knows in this place, from its message about one that it does not know. */
@@ -14,24 +17,60 @@ function knownIn(file: Record<string, unknown>): string[] {
   throw new Error(`${JSON.stringify(file)} was accepted`);
 }
 
+const TWO = [{ name: 'a' }, { name: 'b', members: 2 }];
+const expecting = (fields: object) => ({ variants: TWO, seeds: 2, expect: { measure: 'messages', below: 1e9, variant: 'a', ...fields } });
+/** The fields that say what is run and reported, the same on every tier: a control, and a trial that must differ from it. */
+const FRAMES: Record<string, [control: Record<string, unknown>, trial: Record<string, unknown>]> = {
+  name: [{}, { name: 'other' }],
+  question: [{}, { question: 'Why?' }],
+  vary: [{}, { vary: { members: [1, 2] } }],
+  measures: [{}, { measures: ['messages'] }],
+  accept: [expecting({ below: 0 }), { accept: ['expected *'] }],
+  'seeds.first': [{}, { seeds: { first: 2 } }],
+  'seeds.count': [{}, { seeds: { count: 2 } }],
+  ...Object.fromEntries([
+    ...Object.entries({ tier: 'nodes', profile: 'calm', seeds: 2, first: 2 }).map(([name, value]) => [`safety.${name}`, [{ safety: { seeds: 1 } }, { safety: { [name]: value } }]]),
+    ...Object.entries({ measure: 'elections', of: 'max', variant: 'b', below: 0, above: 1e9, lessThan: 'b', moreThan: 'b' }).map(([name, value]) => [`expect.${name}`, [expecting({}), expecting({ [name]: value })]]),
+  ]),
+};
+
+/** Returns the page of a file, and the runs under random faults that it asks for, which take too long to be played here. */
+async function reportOf(...files: Record<string, unknown>[]): Promise<string> {
+  const experiment = experimentOf({ duration: '200ms', seeds: { count: 1 } }, ...files);
+  const campaign = new ExperimentCampaign(experiment);
+  const hunts = [];
+  const outcomes = [];
+  for (let run = campaign.next(); run !== undefined; run = campaign.next())
+    if (run.hunt === undefined) outcomes.push(await new ExperimentRunner().play(run));
+    else hunts.push(run);
+  return JSON.stringify(hunts) + reportPageOf({ experiment, outcomes, version: '', tookMs: 0, cases: {} });
+}
+
+for (const [name, [control, trial]] of Object.entries(FRAMES))
+  test.serial(`${name} changes the runs or the report`, async (t) => {
+    t.true((await reportOf(control)) !== (await reportOf(control, trial)));
+  });
+
+for (const [option, value] of Object.entries({ for: '300ms', by: '30ms', loss: 0.1, whom: 'n2' }))
+  for (const row of ROWS.filter(({ name }) => (EXPERIMENT_FAULTS as readonly string[]).includes(name)))
+    test.serial(`'${option}' of ${row.name} acts or is refused`, async (t) => {
+      const [entry] = row.set['faults'] as [object];
+      const trial = { name: option, acts: row.acts, given: row.set, set: { faults: [{ ...entry, [option]: value }] } };
+      const refusal = refusalOf('consensus', trial);
+      if (refusal !== '') t.regex(refusal, new RegExp(`faults\\[0\\].${option}: is (not|only) for`));
+      else if (row.name === 'clock-jump') await assertActs(t, 'consensus', { ...row, given: trial.set });
+      else await assertActs(t, 'consensus', trial);
+    });
+
 test('the table has a row for every field, fault and setting', (t) => {
   const parted = ['network', 'disk', 'work', 'load', 'pods', 'workload'];
-  // These say what is run and reported, or hold other rows. The files of a workload have tests of their own.
-  const frames = [
-    'name',
-    'question',
-    'tier',
-    'faults',
-    'settings',
-    'vary',
-    'variants',
-    'safety',
-    'seeds',
-    'measures',
-    'expect',
-  ];
+  // These hold other rows, or have theirs in FRAMES. Data files have tests of their own.
+  const frames = ['tier', 'faults', 'settings', 'safety', 'seeds', 'expect', 'variants'];
+  const top = knownIn({ unknown: 1 });
+  const partsOf = (name: string, file: Record<string, unknown> = { [name]: { unknown: 1 } }, others: readonly string[] = []): string[] =>
+    knownIn(file).flatMap((part) => (others.includes(part) ? [] : `${name}.${part}`));
   const names = [
-    ...knownIn({ unknown: 1 }).filter((name) => !frames.includes(name) && !parted.includes(name)),
+    ...top.filter((name) => !frames.includes(name) && !parted.includes(name)),
     ...parted.flatMap((name) =>
       knownIn({ tier: name === 'workload' ? 'scheduler' : 'nodes', [name]: { unknown: 1 } }).map(
         (part) => `${name}.${part}`,
@@ -39,15 +78,19 @@ test('the table has a row for every field, fault and setting', (t) => {
     ),
     ...knownIn({ settings: { unknown: 1 } }),
     ...EXPERIMENT_FAULTS,
+    ...partsOf('faults', undefined, EXPERIMENT_FAULTS),
+    ...partsOf('variants', undefined, [...top, 'mutations']),
+    ...['safety', 'seeds', 'expect'].flatMap((name) => partsOf(name)),
+    ...['links', 'delay'].flatMap((name) => partsOf(`network.${name}`, { network: { [name]: { unknown: 1 } } })),
   ];
   t.deepEqual(
-    names.filter((name) => !ROWS.some((row) => row.name === name)),
-    ['workload.pods', 'workload.nodes'],
+    names.filter((name) => !ROWS.some((row) => row.name === name) && !(name in FRAMES)),
+    ['workload.pods', 'workload.nodes', 'network.delay.file'],
   );
 });
 
 for (const column of Object.keys(COLUMNS) as Column[])
-  test(`${column}: whatever does not act is refused, or named below the results`, (t) => {
+  test(`${column}: whatever does not act is refused`, (t) => {
     const silent = ROWS.filter((row) => {
       const [field = ''] = Object.keys(row.set);
       const names = [
@@ -73,14 +116,14 @@ test('real nodes refuse what only the simulator has, and name it', (t) => {
       } catch (error) {
         t.regex(
           (error as Error).message,
-          new RegExp(name === 'mutations' ? 'plants no mistakes' : name === 'actorLeaseMs' ? 'actorsOn' : name),
+          new RegExp(name === 'mutations' ? 'plants no mistakes' : name === 'actorLeaseMs' ? 'actorsOn' : name.split('.')[0]!),
         );
         return name;
       }
     },
   );
   t.deepEqual(refused, [
-    ...['agents', 'core', 'policy', 'lifecycle', 'without', 'mutations'],
+    ...['agents', 'work.message', 'work.kilobyte', 'work.request', 'core', 'policy', 'lifecycle', 'without', 'mutations'],
     ...['clock-jump', 'transfer', 'remove', 'last-heartbeat'],
     ...['reads', 'actorsOn', 'actorLeaseMs', 'cacheLagMs'],
   ]);

@@ -1,6 +1,6 @@
 /**
  * One table of everything that an experiment's file can ask for, played in every column: on each tier, with a foreign
- * core, and on real nodes. In each cell the thing must act, or be refused, or be named below the results as having no effect.
+ * core, and on real nodes. In each cell the thing must act, or be refused.
  */
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
@@ -11,7 +11,7 @@ import { worldAndVariantOf } from '#src/lab/campaign.ts';
 import type { Experiment, ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import { EXPERIMENT_MEASURES } from '#src/lab/measures.ts';
 import { measureValueOfRun } from '#src/lab/results.ts';
-import { experimentVerdictLines } from '#src/lab/text.ts';
+import { experimentWarnings } from '#src/lab/text.ts';
 
 const PATH = fileURLToPath(new URL('../../../cluster-config/experiments/table.yaml', import.meta.url));
 const PROBES = '../../test/lab/instruments/probes.ts';
@@ -55,8 +55,13 @@ const fault = (name: string, victims: unknown, acts: Column[], more: Partial<Row
   name,
   acts,
   ...more,
-  set: { faults: [{ at: '200ms', [name]: victims, for: '1s', ...more.with }] },
+  set: { faults: [{ at: '200ms', [name]: victims, ...more.with }] },
 });
+/** A field of the one entry of `faults` or `network.links`, whose other fields are those of the control. */
+const entryPart = (name: string, control: File, value: unknown, acts: Column[]): Row => {
+  const fileOf = (entry: File): File => (name.startsWith('faults') ? { faults: [entry] } : { network: { links: [entry] } });
+  return { name, acts, given: fileOf(control), set: fileOf({ ...control, [name.split('.').at(-1)!]: value }) };
+};
 const setting = (name: string, value: unknown, acts: Column[], given: File = {}): Row => ({
   name,
   set: { settings: { [name]: value } },
@@ -126,7 +131,7 @@ export const ROWS: Row[] = [
   part('pods.burst', 3, WHOLE, { given: { pods: { starts: 1 } }, effect: ['createdPods', 2, 2] }),
   part('pods.waterfall', true, WHOLE, { given: ROLLOUT }),
   part('workload.ask', 0.1, ['scheduler']),
-  part('workload.order', 'arrival', ['scheduler']),
+  part('workload.order', 'arrival', ['scheduler'], { given: { workload: { ask: undefined } } }),
   part('warmup', '2s', TIMED),
   part('duration', '3s', TIMED),
   part('rules', './rules/paper.ts', REPLICAS, { given: FAILOVER }),
@@ -165,6 +170,18 @@ export const ROWS: Row[] = [
   fault('transfer', 'leader', REPLICAS),
   fault('remove', 'n3', ['consensus']),
   fault('last-heartbeat', 'leader', ['consensus']),
+  entryPart('faults.at', { kill: 'n1' }, '500ms', TIMED),
+  entryPart('faults.every', { kill: 'n1', for: '200ms' }, '1s', TIMED),
+  entryPart('faults.for', { kill: 'n1' }, '100ms', TIMED),
+  entryPart('faults.by', { 'slow-link': 'n1' }, '10ms', TIMED),
+  entryPart('faults.loss', { 'lossy-link': 'n1' }, 0.1, GROUPS),
+  entryPart('faults.draw', { draw: ['kill'], whom: 'n1' }, ['isolate'], TIMED),
+  entryPart('faults.whom', { draw: ['kill'], whom: 'n1' }, 'n2', TIMED),
+  entryPart('network.links.between', { between: ['n1', 'n2'], delay: '9ms' }, ['n1', 'n3'], GROUPS),
+  ...Object.entries({ from: 'n3', to: 'n3', delay: '20ms', jitter: '9ms', loss: 0.2 }).map(([name, value]) =>
+    entryPart(`network.links.${name}`, { from: 'n1', to: 'n2', delay: '9ms' }, value, GROUPS),
+  ),
+  ...['uniform', 'normal', 'longTailed'].map((name) => ({ ...part('network.delay', { [name]: ['2ms', '3ms'] }, GROUPS), name: `network.delay.${name}` })),
 
   setting('tickMs', 37, REPLICAS, FAILOVER),
   setting('heartbeatMs', 20, REPLICAS),
@@ -226,12 +243,13 @@ function play(experiment: Experiment): Promise<ExperimentRunOutcome> {
 }
 
 const notesOf = (experiment: Experiment, outcomes: ExperimentRunOutcome[]): string =>
-  experimentVerdictLines({ experiment, outcomes, version: '', tookMs: 0, cases: {} }).join('\n');
+  experimentWarnings({ experiment, outcomes, version: '', tookMs: 0, cases: {} }).join('\n');
 
-/** Returns why the column does not take the row: the error of the file, or the notes of a report without runs. */
+/** Returns why the column does not take the row, or '' if it does. */
 export function refusalOf(column: Column, { set }: Row): string {
   try {
-    return notesOf(experimentOf(COLUMNS[column], set), []);
+    experimentOf(COLUMNS[column], set);
+    return '';
   } catch (error) {
     if (!isFault(error, 'LAB_FILE')) throw error;
     return errorMessageOf(error);
@@ -291,7 +309,7 @@ const MEASURED: Record<Column, { given: File; measures: string }> = {
   nodes: { given: { ...BUSY_GROUP, ...BUSY_PODS }, measures: `${OF_GROUP.join(' ')} ${OF_PODS} ${OF_NODES}` },
   nodesWithCore: { given: { ...BUSY_CORE, ...BUSY_PODS }, measures: `${OF_CORE.join(' ')} ${OF_PODS} ${OF_NODES}` },
   federation: { given: { faults: [{ at: '0s', power: 'n3' }] }, measures: `${OF_PODS} idleFaults` },
-  scheduler: { given: { workload: { order: 'arrival' } }, measures: OF_SCHEDULER },
+  scheduler: { given: { workload: { order: 'arrival', ask: undefined } }, measures: OF_SCHEDULER },
 };
 
 /** Asks a column for every measure, and asserts that it has those of the table, and that the report says what each other needs. */

@@ -5,8 +5,8 @@ import { loadExperimentFile } from '#src/cli/lab/file.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
 import type { Experiment, ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import { renderExperimentReport } from '#src/lab/report.ts';
 import { waitedMs, waterfallMs } from '#src/lab/waterfall/waterfall.ts';
+import { reportPageOf } from '../reports.ts';
 import { COMMITS, commitsOf, experimentWith, ROUND_TRIP_MS } from './ways.ts';
 
 const play = (experiment: Experiment): Promise<ExperimentRunOutcome> =>
@@ -26,7 +26,7 @@ test.serial("replacing a Pod takes ten commits and no read, and the waits add up
     t.is(Math.round((2 * (toMs - fromMs)) / ROUND_TRIP_MS) / 2, ['n1', 'clients'].includes(node) ? 1 : 1.5, kind);
 
   const results = { experiment, outcomes: [outcome], version: '', tookMs: 0, cases: {} };
-  const html = renderExperimentReport(results, { again: '', source: '' });
+  const html = reportPageOf(results);
   t.regex(html, /aria-label="Waterfall of \d+ ms from the user's write to a Pod's first traffic".*>bind Pod</);
 });
 

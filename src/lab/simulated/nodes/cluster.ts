@@ -102,6 +102,7 @@ export class ExperimentCluster {
     const { fabric } = this.sim.network;
     this.links = new ExperimentLinks(world, seed);
     this.work = world.work && new ProcessWork(this.sim.world, world.work, [...names]);
+    if (this.work) this.sim.models.add('the cost of work');
     fabric.work = this.work;
     fabric.conditions = (from, to) =>
       from !== to && names.has(from) && names.has(to)
@@ -147,6 +148,7 @@ export class ExperimentCluster {
       id !== leader &&
       sim.world.nowMs() < untilMs &&
       leaderOf(id) !== leader;
+    sim.models.add("a core's host");
     replicas.switchToCore(core, isHeld);
     const isAgreed = (): boolean => {
       const named = new Set(replicas.members().map(leaderOf));

@@ -16,6 +16,7 @@ import { DecisionChecks } from '#src/sim/cores/decisions.ts';
 import { CONSENSUS_CORE_CHANNEL, type StoreEntry } from '#src/sim/cores/host.ts';
 import { peerMessageBytes } from '#src/sim/message-bytes.ts';
 import type { DeterministicRunner } from '#src/sim/deterministic-code.ts';
+import { countRunCheck } from '#src/sim/run-checks.ts';
 import type { ObservedGroup } from '../observed-group.ts';
 import { createCoreReplica } from './core-replica.ts';
 import { withStoredFences } from './fences.ts';
@@ -158,7 +159,10 @@ export class ExperimentReplicas implements ObservedGroup {
       ownCode: this.#ownCode,
       holdsTimers: () => core.holdsTimers(self),
       onProposed: (command: Uint8Array) => this.#decisions.proposed(command),
-      onDecided: (slot: number, command: Uint8Array) => this.#decisions.decided(self, slot, command),
+      onDecided: (slot: number, command: Uint8Array) => {
+countRunCheck(this.#cluster.applied, 'decisions');
+this.#decisions.decided(self, slot, command);
+},
     };
     try {
       const replica = await createCoreReplica({ host, wire, addresses });

@@ -1,0 +1,30 @@
+/** The outcomes of runs that give no figures: whom they blame, and the cause by which they are grouped. Pure. */
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import type { Experiment, ExperimentRun, ExperimentRunEnding, ExperimentRunOutcome } from './experiment.ts';
+import { matchesCause } from './verdict/accept.ts';
+
+export function failedRunOutcome({ variant, seed, hunt }: ExperimentRun, ending: ExperimentRunEnding, why: string): ExperimentRunOutcome {
+  const nothing = { values: {}, samples: {}, virtualMs: 0, worldHash: '', traceHash: '' };
+  return { variant: variant.name, seed, ...(hunt && { isHunt: true }), ending, why: [why], ...nothing };
+}
+
+/** Only the errors that are known to come from the user's modules and files are held against them. */
+export function outcomeOfThrownError(run: ExperimentRun, error: unknown): ExperimentRunOutcome {
+  if (!isFault(error)) return failedRunOutcome(run, 'not-started', (error instanceof Error && error.stack) || errorMessageOf(error));
+  if (['LAB_RULES', 'LAB_LIFECYCLE', 'LAB_WORKLOAD'].includes(error.code))
+    return { ...failedRunOutcome(run, 'broken-rule', error.message), isMistake: true };
+  return failedRunOutcome(run, error.code === 'LAB_CORE' ? 'broken-rule' : 'not-started', error.message);
+}
+
+/** The first reason stands for the run, without folders, and with N for each number, member, key or list of them. */
+export function causeOfFailedRun({ variant, variantInFile = variant, ending, why: [why = ''] }: ExperimentRunOutcome): string {
+  const reason = why
+    .split('\n')[0]!
+    .replaceAll(/(?<=^|[\s'(])\/\S*\//g, '')
+    .replaceAll(/[\w./=-]+/g, (word) => (/\d/.test(word) ? 'N' : word))
+    .replaceAll(/\bN(, ?N\b)+/g, 'N');
+  return `${variantInFile}: ${ending}: ${reason}`;
+}
+
+export const isAcceptedFailure = ({ accept = [] }: Experiment, outcome: ExperimentRunOutcome): boolean =>
+  outcome.ending !== 'not-started' && !outcome.isMistake && matchesCause(accept, causeOfFailedRun(outcome));

@@ -1,0 +1,109 @@
+/** Turns the results of a measurement into the evidence for its verdict. Pure. */
+import type { CheckCount } from '#src/sim/check.ts';
+import { listRunChecks } from '#src/sim/run-checks.ts';
+import { type ExperimentRunOutcome, type LabVariant, worldOfVariant } from './experiment.ts';
+import { causeOfFailedRun } from './failed-runs.ts';
+import { MEASURE_NEEDS } from './measures.ts';
+import { allMeasureValues, checkExpectations, disqualifyingOutcome, type ExperimentResults, measuredOutcomesOf } from './results.ts';
+import { experimentWarnings } from './text.ts';
+import { decideVerdict, type LabEvidence, type LabFinding, type LabVerdict } from './verdict/verdict.ts';
+
+export const judgeMeasurement = (results: ExperimentResults): LabVerdict =>
+  decideVerdict(measurementEvidenceOf(results), results.experiment.accept);
+
+export function measurementEvidenceOf(results: ExperimentResults): LabEvidence {
+  const { experiment, outcomes, tookMs, planned } = results;
+  const variants = experiment.variants.map((variant) => examineVariant(results, variant));
+  const expectations = checkExpectations(results);
+  const cases = [
+    ...variants.map(({ name, findings, doubts, mistakes }) => ({ name, finding: findings[0], skipped: mistakes[0] ?? doubts[0] })),
+    ...expectations.map(({ name, count, holds, text }) => ({
+      name,
+      finding: count === 0 || holds ? undefined : { cause: `expected ${name}`, message: text },
+      skipped: count === 0 ? TOO_FEW_VALUES : undefined,
+    })),
+  ];
+  const measured = variants.flatMap((variant) => variant.measured);
+  const hunts = outcomes.filter(({ isHunt }) => isHunt).length;
+  return {
+    title: experiment.name,
+    tookMs,
+    summary: `${measured.length} ${measured.length === 1 ? 'run' : 'runs'} measured${hunts === 0 ? '' : `, and ${hunts} played under random faults`}`,
+    checks: [
+      ...runChecksOf(variants),
+      ...measureChecksOf(experiment.measures, measured),
+      ...expectations.map(({ name, count }) => ({ name, unit: 'value', applied: count, isRequired: true, whyNot: TOO_FEW_VALUES })),
+    ],
+    models: outcomes.flatMap(({ models = [] }) => models),
+    findings: [...variants.flatMap(({ findings }) => findings), ...cases.slice(variants.length).flatMap(({ finding }) => finding ?? [])],
+    mistakes: variants.flatMap(({ mistakes }) => mistakes),
+    doubts: [
+      ...(planned === undefined ? [] : [`ended early: ${outcomes.length} of ${planned} runs were played`]),
+      ...variants.flatMap(({ doubts }) => doubts),
+    ],
+    notes: [...expectations.flatMap(({ holds, count, text }) => (holds && count > 0 ? text : [])), ...experimentWarnings(results)],
+    cases,
+  };
+}
+
+const TOO_FEW_VALUES = 'the measure has no value, or too few for a comparison';
+
+function examineVariant(results: ExperimentResults, variant: LabVariant) {
+  const { name } = variant;
+  const all = results.outcomes.filter((one) => one.variant === name);
+  const disqualifying = disqualifyingOutcome(results, name);
+  const lost = all.filter(({ ending }) => ending === 'not-started');
+  const played = all.filter(({ ending }) => ending !== 'not-started');
+  // A few runs without a leader are a result.
+  const isLeaderless = disqualifyingOutcome({ outcomes: played.filter(isPlayedThrough) }, name) !== undefined;
+  const failed = played.filter((one) => !one.isMistake && (one.ending === 'leaderless' ? isLeaderless : one.ending !== 'measured'));
+  const timed = measuredOutcomesOf(results, name);
+  const idle = worldOfVariant(results.experiment, variant).faults.flatMap(({ kinds }, entry) =>
+    timed.length > 0 && timed.every(({ actedFaults }) => actedFaults?.includes(entry) === false)
+      ? `${name}: faults[${entry}] (${kinds.join(' or ')}) has acted in no run: it found no victim, or nothing that it concerns`
+      : [],
+  );
+  return {
+    name,
+    measured: disqualifying === undefined ? timed : [],
+    checks: listRunChecks(played.map(({ checks = {} }) => checks)),
+    findings: failed.map((one) => findingOf(one, one === disqualifying ? results.cases[name]?.story : undefined)),
+    mistakes: played.flatMap(({ isMistake, why }) => (isMistake ? `${name}: ${why.join('; ')}` : [])),
+    doubts: [
+      ...lost.map((one) => `${name}, ${describeSeed(one)} could not be played: ${one.why.join('; ')}`),
+      // A run ends at its first violation, so only the other runs can show what lies behind an accepted one.
+      ...(played.length > 0 && !played.some(isPlayedThrough) ? [`${name}: every run has ended at a finding, which may hide others`] : idle),
+    ],
+  };
+}
+
+const isPlayedThrough = ({ ending }: ExperimentRunOutcome): boolean => ending === 'measured' || ending === 'leaderless';
+const describeSeed = ({ seed, isHunt }: ExperimentRunOutcome): string => `seed ${seed}${isHunt ? ' of the random faults' : ''}`;
+
+const findingOf = (outcome: ExperimentRunOutcome, smallest: readonly string[] | undefined): LabFinding => ({
+  cause: causeOfFailedRun(outcome),
+  message: `${outcome.variant} is not measured: ${outcome.ending}, ${describeSeed(outcome)}`,
+  lines: [...outcome.why, ...(smallest === undefined ? [] : ['the smallest case:', ...smallest.map((step) => `  ${step}`)])],
+});
+
+/** A check that has applied to some variants is not claimed for the others. */
+function runChecksOf(variants: readonly { name: string; checks: CheckCount[] }[]): CheckCount[] {
+  const all = variants.flatMap(({ checks }) => checks);
+  const partial = [...new Set(all.map(({ name }) => name))].flatMap((check) => {
+    const lacking = variants.filter(({ checks }) => !checks.some(({ name }) => name === check));
+    return lacking.length === 0 ? [] : { name: `${check} to ${lacking.map(({ name }) => name).join(' and ')}`, unit: 'run', applied: 0 };
+  });
+  return [...all, ...partial];
+}
+
+/** One variant with a value is enough, since a control rightly has no failover. A warning names the others. */
+function measureChecksOf(measures: readonly string[], measured: readonly ExperimentRunOutcome[]): CheckCount[] {
+  if (measures.length === 0) return [{ name: 'measures', unit: 'run', applied: measured.length }];
+  return measures.map((name) => ({
+    name,
+    unit: 'value',
+    applied: allMeasureValues(measured, name).length,
+    isRequired: true,
+    whyNot: measured.length === 0 ? 'no run was measured' : `it needs ${MEASURE_NEEDS[name]}`,
+  }));
+}

@@ -1,0 +1,92 @@
+/** The verdict of a measurement: what it claims, whom it blames, and how its findings are accepted and replayed. */
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { replayMeasurementFinding } from '#src/cli/lab/measurement-replay.ts';
+import { measurementCommand } from '#src/cli/lab/measurement.ts';
+import { MEASUREMENT_FLAGS } from '#src/cli/lab/run-flags.ts';
+import { readFlags } from '#src/cli/usage.ts';
+import type { ExperimentResults } from '#src/lab/results.ts';
+import type { LabVerdict } from '#src/lab/verdict/verdict.ts';
+import { PROJECT } from '#test/support/lab.ts';
+import { playTrial, readTrial } from './play.ts';
+import { verdictLinesOf } from './reports.ts';
+
+const WRITES = 'load: { writesPerSecond: 20 }';
+
+for (const [title, text, expected, absent] of [
+  ['claims no reads without any', WRITES, /^✔[^]*Raft's invariants \([^]*models.*disk/, /stale|core/],
+  ['counts the reads', 'load: { writesPerSecond: 50, readsPerSecond: 50 }', /no stale read \(\d+ reads\)/],
+  ["claims none of Raft's checks for a core", `${WRITES}\ncore: ./cores/paxos.ts`, /^✔[^]*equal decisions[^]*a core's host/, /Raft/],
+  ['names the variant that a check has missed', 'vary: { core: [today, ./cores/paxos.ts] }', /never applied: Raft's invariants to paxos/],
+  ['does not judge an expect without a value', 'expect: { measure: writeMs, below: 9 }', /^\? .*not judged: the check 'today: mean writeMs below 9' never/],
+  ['does not judge a measure without a value', 'measures: [failoverMs]', /^\? .*not judged: .*'failoverMs' never applied: it needs a leader/],
+  ['does not judge a fault that met nothing', 'faults: [{ at: 500ms, slow-disk: n1 }]', /^\? .*not judged: today: faults\[0\] \(slow-disk\) has acted in no run/],
+  ['does not judge Pods that cannot fit', 'tier: nodes\nmembers: 1\npods: { replicas: 1, cpu: 9000 }', /^\? .*not judged: .*could not be played: .*8 cores/],
+  ['calls a module that does not load a mistake', 'rules: ./rules/paper.ts#absent', /^\? .*mistake in the experiment: .*cannot be imported/],
+] as const)
+  test.serial(`a verdict ${title}`, async (t) => {
+    const file = `duration: 1s\n${text}`;
+    const lines = verdictLinesOf({ experiment: readTrial(file), outcomes: await playTrial(file), version: '', tookMs: 0, cases: {} }).join('\n');
+    t.regex(lines, expected);
+    if (absent !== undefined) t.notRegex(lines, absent);
+  });
+
+function scratchLab(t: ExecutionContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'kontiki-verdict-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  const at = (name: string): string => join(folder, name);
+  const run = async (text: string, ...more: string[]) => {
+    writeFileSync(at('e.yaml'), text);
+    const flags = readFlags(['--workers', '1', '--findings', folder, '--json', at('r.json'), ...more], MEASUREMENT_FLAGS);
+    const code = await measurementCommand(at('e.yaml'), flags, { compares: false });
+    const { verdicts, outcomes } = JSON.parse(readFileSync(at('r.json'), 'utf8')) as ExperimentResults & { verdicts: [LabVerdict] };
+    return { code, endings: outcomes.map(({ ending }) => ending), ...verdicts[0] };
+  };
+  return { at, run };
+}
+
+const replay = (path: string) => replayMeasurementFinding(path, readFlags([], {}), new AbortController().signal);
+const OWN_RULES = 'rules: ./rules.mts\nsafety: { seeds: 0 }\nduration: 2s';
+
+test.serial('the run of a killed worker is played again, and is not judged if that never helps', async (t) => {
+  const { at, run } = scratchLab(t);
+  const killsIf = (condition: string): void =>
+    writeFileSync(at('rules.mts'), `import fs from 'node:fs';\nif (${condition}) process.kill(process.pid, 'SIGKILL');\nexport default { sends: () => true };`);
+  killsIf(`fs.mkdirSync(${JSON.stringify(at('once'))}, { recursive: true })`);
+  t.like(await run(`${OWN_RULES}\nseeds: 2`), { code: 0, endings: ['measured', 'measured'] });
+  killsIf('fs');
+  t.like(await run(`${OWN_RULES}\nseeds: 1`), { code: 3, endings: ['not-started'] });
+});
+
+test.serial('a finding shows again until it is fixed, and an accepted one lets the other seeds run', async (t) => {
+  const { at, run } = scratchLab(t);
+  copyFileSync(join(PROJECT, 'cluster-config/experiments/rules/trusting-leader.ts'), at('rules.mts'));
+  const file = `${OWN_RULES}\nseeds: 8\nload: { writesPerSecond: 50, readsPerSecond: 100, keys: 2 }\nfaults: [{ isolate: any }]`;
+  const { code, findings } = await run(file);
+  const saved = /lab replay (.*)/.exec(findings[0]!.again!)![1]!;
+  t.deepEqual([code, await replay(saved)], [1, 1]);
+  const accepting = `${file}\naccept: [${JSON.stringify(findings[0]!.cause)}]`;
+  const accepted = await run(accepting);
+  t.deepEqual([accepted.code, accepted.endings.length], [0, 8]);
+  t.true(accepted.findings[0]!.count > 1);
+  t.is((await run(accepting, '--seeds', '1', '--seed', `${accepted.endings.indexOf('unsafe') + 1}`)).code, 3);
+  writeFileSync(at('rules.mts'), 'export default { sends: () => true };');
+  t.is(await replay(saved), 0);
+  writeFileSync(at('e.yaml'), file.replace('isolate', 'pause'));
+  t.deepEqual([await replay(saved), await replay(at('r.json'))], [3, undefined]);
+});
+
+test.serial('a stored finding of an expect shows again', async (t) => {
+  t.is(await replay(join(PROJECT, 'test/fixtures/run-finding/finding.json')), 1);
+});
+
+for (const [flags, message] of [
+  [['--port', '1'], /^--port is for real nodes/],
+  [['--precision', '5'], /^--precision .* only one/],
+  [['--target', 'local'], /^--workers is for the simulator/],
+] as const)
+  test.serial(`a flag without effect is refused: ${flags.join(' ')}`, async (t) => {
+    await t.throwsAsync(scratchLab(t).run('seeds: 1', ...flags), { message });
+  });
