@@ -172,6 +172,7 @@ export const DELETED_MODULES: readonly string[] = [
   'src/api/validation/workloads.ts',
   'src/cli/examples.ts',
   'src/dashboard/object-problems.ts',
+  'src/lab/application/reported-result.ts',
   'src/lab/sim/volumes/histories.ts',
   'src/lab/sim/volumes/operated.ts',
   'src/lab/sim/volumes/operator.ts',

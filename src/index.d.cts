@@ -17,13 +17,14 @@ export interface ClusterOptions {
   log?: string | undefined;
 }
 
-export type FaultKind = 'power' | 'kill' | 'pause' | 'isolate' | 'delay' | 'slow-disk' | 'full-disk' | 'disk-errors';
+/** `delay` is the former name of `slow-link`. */
+export type FaultKind = 'power' | 'kill' | 'pause' | 'isolate' | 'slow-link' | 'delay' | 'slow-disk' | 'full-disk' | 'disk-errors';
 
 /** The flags of `kontiki fault`. See docs/fault-experiments.md. */
 export interface FaultOptions {
   /** How long the fault lasts. Default: `'10s'`. Not for `power` and `kill`. */
   for?: string | undefined;
-  /** The delay of `delay` and `slow-disk`. Default: `'100ms'`. */
+  /** The delay of `slow-link` and `slow-disk`. Default: `'100ms'`. */
   by?: string | undefined;
   /** `isolate` only from these Pods, written like a target. */
   from?: string | undefined;

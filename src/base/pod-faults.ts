@@ -20,7 +20,7 @@ export const POD_FAULT_KINDS = [
   'kill',
   'pause',
   'isolate',
-  'delay',
+  'slow-link',
   'slow-disk',
   'full-disk',
   'disk-errors',
@@ -41,7 +41,7 @@ export interface PodFaultRequest {
   namespace: string;
   /** 0 for the kinds that have no duration. */
   forMs: number;
-  /** The delay of `delay` and `slow-disk`. */
+  /** The delay of `slow-link` and `slow-disk`. */
   byMs: number;
   /** The Pods from which `isolate` cuts the target off, written like a target. If absent: everybody. */
   from: string | undefined;
@@ -110,8 +110,13 @@ const TARGET = textValidator(
   'pod/NAME, node/NAME, or a label selector such as app=db',
 );
 
+/** The name of `slow-link` up to 0.7.0. Requests may still have it, and nodes use it among themselves, for the sake of upgrades. */
+export const FORMER_SLOW_LINK = 'delay';
+export const readPodFaultKind = (value: unknown, field = 'kind'): PodFaultKind =>
+  enumValidator(POD_FAULT_KINDS)(value === FORMER_SLOW_LINK ? 'slow-link' : value, field);
+
 const REQUEST = objectValidator({
-  kind: enumValidator(POD_FAULT_KINDS),
+  kind: readPodFaultKind,
   target: TARGET,
   namespace: defaultValidator(textValidator(/^[a-z0-9][-a-z0-9]{0,62}$/, 'the name of a namespace'), 'default'),
   for: optionalValidator(durationValidator(POD_FAULT_MS_MAX, 'a time with its unit, such as 10s, and at most 1h')),
@@ -123,7 +128,7 @@ const REQUEST = objectValidator({
 
 const KINDS_WITH_OPTION = {
   for: POD_FAULT_KINDS.filter((kind) => kind !== 'power' && kind !== 'kill'),
-  by: ['delay', 'slow-disk'],
+  by: ['slow-link', 'slow-disk'],
   from: ['isolate'],
   direction: ['isolate'],
   seed: ['power'],

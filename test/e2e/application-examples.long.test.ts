@@ -148,7 +148,7 @@ serially(`, npm, ${READABLE_CHECKOUT}`, npmPath !== undefined && canRunUnprivile
       join(dirname(lab.data), 'findings'),
     );
     t.log(stdout, stderr);
-    t.regex(stderr, /fault 1: delay redis-0: outage/);
+    t.regex(stderr, /fault 1: slow-link redis-0: outage/);
     t.regex(
       stdout,
       /^✘ lazy: \d+ of \d+ acknowledged writes lost after fault \d \(power redis-0\)[^]*redis-0.data.tar$/m,
@@ -167,6 +167,6 @@ serially()('shrinking finds that a power cut during a pause needs no pause to lo
   t.log(stdout, stderr);
   t.regex(
     stdout,
-    /shrunk to 1 of \d+ faults; this schedule failed in the same way in \d of 2 runs:\n.*\n.*\n +- \{ kind: power, /,
+    /shrunk to 1 of \d+ faults; this schedule failed in the same way in \d of 2 runs:\n.*\n.*\n +- \{ power: /,
   );
 });

@@ -90,7 +90,7 @@ serially('a store that syncs its two claims in the wrong order fails, and in the
   t.true(stdout.includes(`--state ${kept()} --hold\n`));
   t.is(code, 1);
   t.is(readFileSync(at('junit.xml'), 'utf8').match(/<failure /g)?.length, 1);
-  t.regex(readFileSync(at('report.html'), 'utf8'), /index-first: failed[^]*1 \(claim index\) is new/);
+  t.regex(readFileSync(at('report.html'), 'utf8'), /✘ experiment, index-first: [^]*1 \(claim index\) is new/);
 });
 
 serially('one command starts the Pod on the kept state, and Ctrl-C removes its cluster', async (t) => {

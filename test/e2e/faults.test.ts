@@ -114,7 +114,7 @@ withCluster('delay holds back the packets to a Pod, also through a Service, and 
   const neighbours = async (): Promise<string> =>
     (await lab.exec('ip', 'neighbour', 'show', 'nud', 'permanent')).stdout;
   const before = await neighbours();
-  const command = await begin('delay', 'pod/db', '--by', '300ms', '--for', '1h');
+  const command = await begin('slow-link', 'pod/db', '--by', '300ms', '--for', '1h');
   const { connectMs, isIntact } = await upload();
   t.true(connectMs >= 300, `connected in ${connectMs} ms`);
   t.true(isIntact);

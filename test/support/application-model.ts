@@ -16,7 +16,7 @@ const RUN_MS_MAX = 3_600_000;
 export const MODEL_FILE = `
 application: { install: x }
 client: { write: x $N, read: x, check: x }
-faults: [{ kind: power, target: app=db, times: 3 }]
+faults: [{ power: app=db, times: 3 }]
 expect: { outage: 10s }
 `;
 
@@ -39,6 +39,8 @@ export interface ModelStore {
   readyAtMs?: number;
   effect?: Partial<PodFaultEffect>;
   refusal?: string;
+  /** Gets each command and each fault that the run asks for. */
+  onCall?: (call: object) => void;
   /** How long the cluster takes to begin a fault. */
   injectMs?: number;
   print?: (stored: number[], at: { sinceMs: number; reads: number }) => string;
@@ -88,7 +90,8 @@ function modelTestbed(store: ModelStore, clock: ReturnType<typeof byHand>['clock
   const testbed: ApplicationTestbed = {
     nowMs: () => clock.monotonicMs(),
     sleep,
-    async run(command, { n = 0, client = 0 }) {
+    async run(command, { n = 0, client = 0, timeoutMs }) {
+      store.onCall?.({ command, client, timeoutMs });
       await sleep(100);
       const answer = store.answer?.(command, { faults: injected.length, n, client });
       if (answer !== undefined) return answer;
@@ -103,6 +106,7 @@ function modelTestbed(store: ModelStore, clock: ReturnType<typeof byHand>['clock
       return Promise.resolve(namesOf(target).map((name) => ({ name, namespace, isReady, containerIds })));
     },
     async inject(order) {
+      store.onCall?.(order);
       const { kind, target, for: time = '0s' } = order as { kind: string; target: string; for?: string };
       if (store.refusal !== undefined) throw new Error(store.refusal);
       if (store.injectMs !== undefined) await sleep(store.injectMs);

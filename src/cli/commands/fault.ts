@@ -19,7 +19,7 @@ const DID_NOT_ACT = 3;
 
 const FLAGS = {
   for: { type: 'string', value: 'TIME', default: '10s', meaning: 'how long the fault lasts; not for power and kill' },
-  by: { type: 'string', value: 'TIME', default: '100ms', meaning: 'the delay of delay and slow-disk' },
+  by: { type: 'string', value: 'TIME', default: '100ms', meaning: 'the delay of slow-link and slow-disk' },
   from: { type: 'string', value: 'TARGET', meaning: 'isolate only from these Pods' },
   direction: {
     type: 'string',

@@ -4,11 +4,12 @@
  * Read next: fault-entries.ts, run.ts (plays one), verdict.ts, text.ts, report.ts; src/cli/lab/application/ has the cluster and the client.
  */
 import { isScalar } from 'yaml';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf, assert } from '#src/base/fault.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { nearestNameHint } from '#src/base/nearest-name.ts';
 import { faultTargetNodeOf } from '#src/base/pod-faults.ts';
 import { topLevelFieldNames, type YamlField, YamlSource } from '../fields.ts';
+import { readAcceptedCauses } from '../verdict/accept.ts';
 import { type CrashStatesSpec, readCrashStatesSpec } from './crash-states/spec.ts';
 import { type ApplicationFaultEntry, readFaultEntries, withOverlappingFaults } from './fault-entries.ts';
 
@@ -27,6 +28,8 @@ export interface ApplicationExperiment {
   order: 'shuffled' | 'listed';
   crashStates: CrashStatesSpec | undefined;
   expect: ApplicationExpectations;
+  /** The causes of known findings. */
+  accept: string[];
   variants: ApplicationVariant[];
 }
 
@@ -85,6 +88,7 @@ export function readApplicationExperiment(path: string, text: string, read: Mani
     'order',
     'crashStates',
     'expect',
+    'accept',
     'values',
     'variants',
   ]);
@@ -94,7 +98,7 @@ export function readApplicationExperiment(path: string, text: string, read: Mani
   const nodeCount = nodes.number(1, { min: 1, max: 9, whole: true });
   const faults = readFaultEntries(top.faults);
   if (top.faults.items().length === 0 && !top.crashStates.isGiven)
-    top.faults.fail("needs a fault, such as [{ kind: power, target: app=db }], unless 'crashStates' is given");
+    top.faults.fail("needs a fault, such as [{ power: app=db }], unless 'crashStates' is given");
   const client = readClient(top.client);
   if (client.image !== undefined && targetedNodesOf(faults).length >= nodeCount)
     top.faults.fail("leave no node for the client's Pod, which must be outside the targets; raise application.nodes");
@@ -110,10 +114,31 @@ export function readApplicationExperiment(path: string, text: string, read: Mani
     order: top.order.choice(['shuffled', 'listed'], 'shuffled'),
     crashStates: readCrashStatesSpec(top.crashStates, client),
     expect: readExpectations(top.expect, client),
+    accept: readAcceptedCauses(top.accept),
     variants: variants.map((one) => ({ ...one, manifests: readManifests(apply, { variant: one, valueNames }, read) })),
   };
+  if (top.faults.items().length === 0 && experiment.crashStates !== undefined) {
+    const [ofClient, ofExpect] = [top.client.entries(), top.expect.entries()];
+    const idle = [top.order, ofExpect.get('staleReads'), ofExpect.get('outage'), ...(client.count > 1 ? [ofClient.get('count')] : [])];
+    for (const one of idle) if (one?.isGiven) one.refuse("is for 'faults', and has no effect on crash states; add a fault, or leave it out");
+    if (experiment.crashStates.container !== undefined)
+      ofClient.get('image')?.refuse("has no effect, since the commands run in 'crashStates.container'; leave one of them out");
+  }
   source.end();
   return experiment;
+}
+
+/** Returns the experiment that a run of this variant plays: without the other variants, and what is accepted of them. */
+export function narrowToVariant(experiment: ApplicationExperiment, variant: ApplicationVariant): ApplicationExperiment {
+  const others = experiment.variants.filter((one) => one !== variant);
+  const accept = experiment.accept.filter((cause) => !others.some(({ name }) => cause.startsWith(`${name}: `)));
+  return { ...experiment, accept, variants: [variant] };
+}
+
+/** A cause names its variant, so that what is accepted of an unsafe setting still fails the safe one. */
+export function causeInVariant({ variants }: Pick<ApplicationExperiment, 'variants'>, what: string): string {
+  assert(variants.length === 1, `a run plays one variant, and not ${variants.length}`);
+  return variants[0]!.name === '' ? what : `${variants[0]!.name}: ${what}`;
 }
 
 export const targetedNodesOf = (faults: readonly ApplicationFaultEntry[]): string[] => [

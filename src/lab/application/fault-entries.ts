@@ -1,12 +1,13 @@
 /** Reads the list `faults` of an application experiment. Pure. */
 import { isFault } from '#src/base/fault.ts';
-import { parsePodFaultRequest, POD_FAULT_MS_MAX, type PodFaultRequest } from '#src/base/pod-faults.ts';
+import { parsePodFaultRequest, POD_FAULT_MS_MAX, type PodFaultRequest, POD_FAULT_KINDS } from '#src/base/pod-faults.ts';
 import { InvalidFieldError } from '#src/base/validators.ts';
 import type { YamlField } from '../fields.ts';
 
 export const APPLICATION_FAULT_TIMES_MAX = 200;
 /** The most faults that overlap with one entry of the list, at any depth. */
 const OVERLAPPING_MAX = 8;
+const REQUEST_FIELDS = ['kind', 'target', 'namespace', 'for', 'by', 'from', 'direction'] as const;
 
 export interface ApplicationFaultEntry {
   /** The fault as the user wrote it, which the cluster takes, and the same with its defaults. */
@@ -41,14 +42,9 @@ export function withOverlappingFaults<T extends { meanwhile: T[]; inRecovery: T[
 }
 
 function readFault(field: YamlField, outer: Record<string, string> | undefined): ApplicationFaultEntry[] {
-  const { pods, times, after, seed, meanwhile, inRecovery, ...options } = field.fields([
-    'kind',
-    'target',
-    'namespace',
-    'for',
-    'by',
-    'from',
-    'direction',
+  const { pods, times, after, seed, meanwhile, inRecovery, ...fields } = field.fields([
+    ...POD_FAULT_KINDS,
+    ...REQUEST_FIELDS,
     'pods',
     'times',
     'after',
@@ -56,9 +52,19 @@ function readFault(field: YamlField, outer: Record<string, string> | undefined):
     'meanwhile',
     'inRecovery',
   ]);
-  const written = Object.entries(options).flatMap(([name, one]) =>
-    one.isGiven ? [[name, one.text('')] as const] : [],
-  );
+  const [kind, ...others] = POD_FAULT_KINDS.filter((one) => fields[one].isGiven);
+  if (kind === undefined ? !fields.kind.isGiven : others.length > 0 || fields.kind.isGiven || fields.target.isGiven) {
+    field.fail(`needs one fault with its target, as 'power: app=db'; there are ${POD_FAULT_KINDS.join(', ')}`);
+    return [];
+  }
+  // Files of 0.7.0 and before have `{ kind: power, target: app=db }`, which is also the form of the cluster's route.
+  const options = { ...fields, target: fields[kind ?? 'target'] };
+  const relative = outer && (['same', 'other'] as const).find((word) => word === options.target.text(''));
+  if (relative !== undefined && pods.isGiven) pods.refuse(`is chosen by '${relative}' already; leave it out`);
+  const written = REQUEST_FIELDS.flatMap((name): [string, string][] => {
+    if (name === 'kind' && kind !== undefined) return [[name, kind]];
+    return options[name].isGiven && !(name === 'target' && relative) ? [[name, options[name].text('')]] : [];
+  });
   const inherited = Object.entries(outer ?? {}).filter(([name]) => name === 'target' || name === 'namespace');
   const given = Object.fromEntries([
     ...written,
@@ -72,7 +78,7 @@ function readFault(field: YamlField, outer: Record<string, string> | undefined):
     pods:
       outer === undefined
         ? pods.choice(['all', 'one'], 'all')
-        : pods.choice(
+        : relative ?? pods.choice(
             ['all', 'one', 'other', ...(options.target.isGiven ? [] : (['same'] as const))],
             options.target.isGiven ? 'all' : 'same',
           ),
@@ -83,6 +89,8 @@ function readFault(field: YamlField, outer: Record<string, string> | undefined):
     inRecovery: inRecovery.items().flatMap((item) => readFault(item, given)),
   };
   if (request === undefined) return [];
+  if (seed.isGiven && request.kind !== 'power' && entry.pods !== 'one' && entry.pods !== 'other')
+    seed.refuse("chooses one of the Pods, or the blocks of a power cut, and this fault has neither; leave it out");
   if (request.forMs > 0 && entry.meanwhile.some(({ afterMs = 0 }) => afterMs >= request.forMs))
     meanwhile.fail(
       `would begin only when ${request.kind} has ended; lower its 'after' to less than ${request.forMs / 1000}s`,

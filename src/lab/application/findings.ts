@@ -1,5 +1,6 @@
 /** Compares what the checkers find in a run with what the experiment expects, and puts it into words. Pure. */
 import { formatTimelineSeconds } from '../timeline.ts';
+import { matchesCause } from '../verdict/accept.ts';
 import {
   findDuplicates,
   findLostWrites,
@@ -8,7 +9,8 @@ import {
   type ReadAnomaly,
   stalenessMsOf,
 } from './anomalies.ts';
-import type { ApplicationExperiment } from './experiment.ts';
+import { type ApplicationExperiment, causeInVariant } from './experiment.ts';
+import { withOverlappingFaults } from './fault-entries.ts';
 import { type ClientRead, endOfAttempt, wasAcknowledgedBefore } from './history.ts';
 import { formatNumberRanges } from './number-ranges.ts';
 import { checkRegisterHistory } from './register.ts';
@@ -33,6 +35,28 @@ export function listApplicationFindings(
     ...outageFindings(expect.outageMs, run),
   ];
 }
+
+/** Losses and outages are found for each fault. Of the others a run names only the first, so their causes have no fault. */
+export function causeOfApplicationFinding(experiment: ApplicationExperiment, run: ApplicationRun, { kind, fault }: ApplicationFinding): string {
+  const after = kind === 'lost' || kind === 'outage' ? ` after ${faultKindsOf(run.faults[fault]!)}` : '';
+  return causeInVariant(experiment, CAUSES[kind] + after);
+}
+
+const CAUSES: Record<ApplicationFinding['kind'], string> = {
+  lost: 'lost writes',
+  stale: 'stale reads',
+  duplicated: 'duplicates',
+  reordered: 'reordered writes',
+  'not-linearizable': 'not linearizable',
+  outage: 'a long outage',
+};
+
+export const faultKindsOf = ({ entry }: PlayedApplicationFault): string =>
+  [...new Set(withOverlappingFaults([entry]).map(({ request }) => request.kind))].join(' and ');
+
+/** Lists the findings that the file does not accept. The first of them ends a run. */
+export const listOpenFindings = (experiment: ApplicationExperiment, run: ApplicationRun): ApplicationFinding[] =>
+  listApplicationFindings(experiment, run).filter((one) => !matchesCause(experiment.accept, causeOfApplicationFinding(experiment, run, one)));
 
 function setFindings(expect: ApplicationExperiment['expect'], run: ApplicationRun): ApplicationFinding[] {
   const lost = run.faults.map((_, fault) => fault).map(lostByFault(run));

@@ -1,4 +1,5 @@
 /** The result of one run as `--json` has it, and as it is saved after a failure. Pure. */
+import type { LabVerdict } from '../verdict/verdict.ts';
 import type { ApplicationExperiment } from './experiment.ts';
 import { listApplicationFindings, lostByFault, outagesOf } from './findings.ts';
 import type { InjectedFault } from './testbed.ts';
@@ -19,7 +20,11 @@ export function applicationResultAsJson(
   }));
   const findings = verdict.outcome === 'failed' ? listApplicationFindings(experiment, run) : [];
   const { model } = experiment.client;
-  return { variant, seed, ...verdict, findings, afterwards, faults, model, writes, reads, audits, probes, notes };
+  return { variant, seed, ...verdictFieldsOf(verdict), findings, afterwards, faults, model, writes, reads, audits, probes, notes };
 }
 
 const faultAsJson = ({ entry, ...fault }: InjectedFault): object => ({ ...entry.given, ...fault });
+
+/** In `results`, a mistake is a kind of `not-judged`. */
+export const verdictFieldsOf = ({ outcome, reasons }: LabVerdict): object =>
+  outcome === 'mistake' ? { outcome: 'not-judged', reasons, isMistake: true } : { outcome, reasons };

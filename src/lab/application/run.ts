@@ -9,7 +9,7 @@ import { findLostWrites, missingInRead } from './anomalies.ts';
 import { ApplicationClients } from './clients.ts';
 import type { ApplicationExperiment } from './experiment.ts';
 import { withOverlappingFaults } from './fault-entries.ts';
-import { listApplicationFindings } from './findings.ts';
+import { listOpenFindings } from './findings.ts';
 import { type ClientRead, wasAcknowledgedBefore } from './history.ts';
 import { OverlappingFaults } from './overlapping-faults.ts';
 import { RUN_END_CODES, RUN_POLL_MS, RunControl, runEndFault } from './run-control.ts';
@@ -59,6 +59,7 @@ class ApplicationPlayer {
   readonly #control: RunControl;
   readonly #clients: ApplicationClients;
   readonly #faults: PlayedApplicationFault[] = [];
+  readonly #applied = { recovery: 0, check: 0 };
 
   constructor(experiment: ApplicationExperiment, testbed: ApplicationTestbed, options: ApplicationRunOptions) {
     this.#experiment = experiment;
@@ -83,7 +84,7 @@ class ApplicationPlayer {
     const instrumentFailure =
       (await this.#testbed.instrumentFailure()) ??
       (isFault(error, RUN_END_CODES.instrument) ? errorMessageOf(error) : undefined);
-    const isBad = run.end !== undefined || listApplicationFindings(this.#experiment, run).length > 0;
+    const isBad = run.end !== undefined || listOpenFindings(this.#experiment, run).length > 0;
     const needsLogs = isBad && instrumentFailure === undefined;
     const logsSinceMs = needsLogs ? (run.faults.at(-1)?.fromMs ?? -Infinity) - LOGS_BEFORE_MS : undefined;
     const zeroMs = run.writes.find(({ isOk }) => isOk)?.atMs ?? beganMs;
@@ -99,7 +100,7 @@ class ApplicationPlayer {
   /** Its times are those of the testbed's clock. */
   #soFar(): ApplicationRun {
     const faults = this.#faults.map((fault) => ({ ...fault, overlapping: [...fault.overlapping] }));
-    return { ...this.#clients.snapshot(), faults, notes: [], durationMs: this.#testbed.nowMs() };
+    return { ...this.#clients.snapshot(), faults, applied: { ...this.#applied }, notes: [], durationMs: this.#testbed.nowMs() };
   }
 
   async #watchInstrument(): Promise<never> {
@@ -122,7 +123,7 @@ class ApplicationPlayer {
 
   async #playAll(): Promise<void> {
     const { schedule, onFault } = this.#options;
-    const hasFindings = (): boolean => listApplicationFindings(this.#experiment, this.#soFar()).length > 0;
+    const hasFindings = (): boolean => listOpenFindings(this.#experiment, this.#soFar()).length > 0;
     await this.#playWithoutFaults();
     for (const fault of schedule) {
       if (hasFindings()) return;
@@ -135,6 +136,7 @@ class ApplicationPlayer {
         blame: 'application',
         limitMs,
       } as const;
+      this.#applied.recovery += 1;
       await this.#control.until(wait, () => this.#whyNotWorking(endedMs));
       await this.#audit();
       await this.#check();
@@ -251,6 +253,7 @@ class ApplicationPlayer {
 
   async #check(): Promise<void> {
     if (this.#experiment.client.check === undefined) return;
+    this.#applied.check += 1;
     await this.#control.until({ ...this.#waitFor('check'), limitMs: SETTLE_MS }, async () => {
       const { isOk, summary } = await this.#clients.check();
       return isOk ? undefined : summary;

@@ -58,11 +58,11 @@ export function formatScheduleAsYaml(schedule: readonly ScheduledFault[]): strin
 }
 
 function writtenFormOf({ entry, afterMs, draw, meanwhile, inRecovery }: ScheduledFault): object {
-  const { kind, target, ...options } = entry.given;
+  const { kind } = entry.request;
+const { kind: _kind, target, ...options } = entry.given;
   const isChosen = entry.pods === 'one' || entry.pods === 'other';
   return {
-    kind,
-    ...(entry.pods !== 'same' && { target }),
+    [kind]: entry.pods === 'same' ? 'same' : target,
     ...options,
     ...(isChosen && { pods: entry.pods }),
     after: `${afterMs}ms`,

@@ -7,7 +7,7 @@ import { parsePodFaultRequest } from '#src/base/pod-faults.ts';
 import { shrinkFailingCase } from '#src/sim/engine.ts';
 import type { ApplicationExperiment } from './experiment.ts';
 import { withOverlappingFaults } from './fault-entries.ts';
-import { counted, listApplicationFindings } from './findings.ts';
+import { counted, listOpenFindings } from './findings.ts';
 import { formatScheduleAsYaml, type ScheduledFault } from './schedule.ts';
 import type { ApplicationRun } from './testbed.ts';
 import { judgeApplicationRun } from './verdict.ts';
@@ -46,7 +46,7 @@ export async function shrinkApplicationSchedule(
     const run = await options.play(schedule);
     const { outcome } = judgeApplicationRun(experiment, run);
     const isSame = outcome === 'failed' && failureKindsOf(experiment, run).includes(kind!);
-    return { isSame, isJudged: outcome !== 'not-judged' || isPlayedThrough(run), played: run.faults.length };
+    return { isSame, isJudged: outcome === 'failed' || isPlayedThrough(run), played: run.faults.length };
   };
   // What came after the failure was never played.
   const original = failure.schedule.slice(0, failure.run.faults.length);
@@ -92,7 +92,7 @@ export function formatShrunkSchedule({ schedule, faultsBefore, judged, failed, i
 
 const failureKindsOf = (experiment: ApplicationExperiment, run: ApplicationRun): string[] => [
   ...(run.end?.outcome === 'failed' ? ['no recovery'] : []),
-  ...listApplicationFindings(experiment, run).map(({ kind }) => kind),
+  ...listOpenFindings(experiment, run).map(({ kind }) => kind),
 ];
 
 /** A smaller schedule cannot pass, because it leaves faults of the file out. It can still end without a finding. */

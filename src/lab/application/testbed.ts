@@ -57,6 +57,8 @@ export interface ApplicationRun extends ClientHistory {
   probes: ClientAttempt[];
   faults: PlayedApplicationFault[];
   notes: ClusterNote[];
+  /** How often the application had to recover, and to pass the user's `check`. */
+  applied: { recovery: number; check: number };
   /** Why the run ended before its schedule did, unless a missed expectation was the reason. */
   end?: ApplicationRunEnd;
   /** The part of Kontiki that failed during the run. */
@@ -95,5 +97,6 @@ export const unplayedApplicationRun = (end: ApplicationRunEnd): ApplicationRun =
   probes: [],
   faults: [],
   notes: [],
+  applied: { recovery: 0, check: 0 },
   end,
 });

@@ -1,7 +1,7 @@
-/** Presents the result of an application experiment as a timeline, as text and as test cases. Pure. */
+/** Presents the result of an application experiment as a timeline and as text. Pure. */
 import { formatPodFaultEffect } from '#src/base/pod-faults.ts';
-import type { JunitCase } from '#src/lab/controllers/junit.ts';
 import { formatTimelineSeconds, listTimeline, type RunTimeline } from '../timeline.ts';
+import type { LabVerdict } from '../verdict/verdict.ts';
 import { findDuplicates, findLostWrites, findStaleReads } from './anomalies.ts';
 import type { ApplicationExperiment } from './experiment.ts';
 import {
@@ -14,9 +14,8 @@ import {
   lostByFault,
   outagesOf,
 } from './findings.ts';
-import type { ReportedResult } from './reported-result.ts';
 import type { ApplicationRun } from './testbed.ts';
-import { type ApplicationVerdict, injectedFaultsOf, whyFaultProvesNothing } from './verdict.ts';
+import { injectedFaultsOf, whyFaultProvesNothing } from './verdict.ts';
 
 /** The text of a failure begins this long before its fault, unless a lost write is older. */
 const BEFORE_MS = 2000;
@@ -27,10 +26,12 @@ export interface ApplicationResult {
   variant: string;
   seed: number;
   run: ApplicationRun;
-  verdict: ApplicationVerdict;
+  verdict: LabVerdict;
   tookMs: number;
   /** What was done with the result afterwards: where its files were saved, and the shrunk schedule. */
   afterwards: string[];
+  /** The command that replays its findings. */
+  again?: string | undefined;
 }
 
 export const SEED_NOTE = 'A seed repeats the schedule of faults; real programs do not replay exactly.';
@@ -135,36 +136,26 @@ export function formatCaveats({ client, expect }: ApplicationExperiment, run: Ap
   return caveats;
 }
 
-export function reportedResultOf(experiment: ApplicationExperiment, result: ApplicationResult): ReportedResult {
-  const { title, run, verdict, tookMs, afterwards } = result;
+/** Returns the run's verdict with all that explains it. */
+export function explainedVerdictOf(experiment: ApplicationExperiment, result: ApplicationResult): LabVerdict {
+  const { title, run, verdict, tookMs, afterwards, again } = result;
   // If the application has worked and met no fault, or the failure is not its own, its logs would only mislead.
   const hasWorked = run.writes.some(({ isOk }) => isOk);
   const isAboutApplication =
-    run.instrumentFailure === undefined && !verdict.isMistake && (run.faults.length > 0 || !hasWorked);
+    run.instrumentFailure === undefined && verdict.outcome !== 'mistake' && (run.faults.length > 0 || !hasWorked);
   // Without a lost write or a wrong read to look at, the logs are the best hint. JUnit has them anyway.
   const withLogs = run.end !== undefined;
   const timeline =
     verdict.outcome !== 'passed' && isAboutApplication ? formatFailureTimeline(experiment, run, { withLogs }) : [];
+  const lines = [...formatCaveats(experiment, run), ...timeline, ...afterwards];
+  const headline = verdict.findings.find(({ isAccepted }) => !isAccepted);
+  if (headline === undefined) return { ...verdict, title, tookMs, notes: [...lines, ...verdict.notes] };
+  const logged = [...verdict.reasons, ...formatFailureTimeline(experiment, run, { withLogs: true })];
   return {
+    ...verdict,
     title,
-    verdict,
     tookMs,
-    lines: [...formatCaveats(experiment, run), ...timeline, ...afterwards],
-    cases: faultCasesOf(experiment, result),
+    findings: verdict.findings.map((one) => ({ ...one, ...(one === headline && { lines }), ...(again !== undefined && { again }) })),
+    cases: verdict.cases.map((one) => ({ ...one, finding: one.finding && { ...one.finding, lines: logged } })),
   };
-}
-
-function faultCasesOf(experiment: ApplicationExperiment, { run, verdict }: ApplicationResult): JunitCase[] {
-  const findings = listApplicationFindings(experiment, run);
-  const lines = [...verdict.reasons, ...formatFailureTimeline(experiment, run, { withLogs: true })];
-  return run.faults.map((fault, at): JunitCase => {
-    const name = `fault ${at + 1}: ${labelOfPlayedFault(fault)}`;
-    const end = at === run.faults.length - 1 ? run.end : undefined;
-    const finding = end?.outcome === 'failed' ? end.reason : findings.find((one) => one.fault === at)?.reason;
-    if (finding !== undefined && verdict.outcome === 'failed')
-      return { name, result: { tag: 'failure', message: finding, lines } };
-    const objection = whyFaultProvesNothing(fault);
-    const message = run.instrumentFailure ?? finding ?? end?.reason ?? (objection && `it ${objection}`);
-    return message === undefined ? { name } : { name, result: { tag: 'skipped', message } };
-  });
 }

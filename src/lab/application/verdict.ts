@@ -1,33 +1,19 @@
 /**
- * Judges a run of an application experiment: passed, failed or not judged. Pure.
+ * Turns a run of an application experiment into the evidence for its verdict. Pure.
  *
  * "Failed" needs a sound instrument, and "passed" needs evidence that every fault of the file has reached the
  * application. Whatever lacks these is not judged.
  */
-import type { ControllerOutcome } from '#src/lab/controllers/verdict.ts';
+import type { CheckCount } from '#src/sim/check.ts';
 import { formatTimelineSeconds } from '../timeline.ts';
+import { decideVerdict, type LabEvidence, type LabVerdict } from '../verdict/verdict.ts';
 import { findDuplicates, findLostWrites, findReordered, findStaleReads, type ReadAnomaly } from './anomalies.ts';
-import type { ApplicationExperiment } from './experiment.ts';
+import { type ApplicationExperiment, causeInVariant } from './experiment.ts';
 import { type ApplicationFaultEntry, withOverlappingFaults } from './fault-entries.ts';
-import {
-  type ApplicationFinding,
-  countAcknowledged,
-  counted,
-  countReads,
-  describeMoment,
-  listApplicationFindings,
-  outagesOf,
-} from './findings.ts';
+import { type ApplicationFinding, countAcknowledged, counted, countReads, describeMoment, listApplicationFindings, outagesOf, causeOfApplicationFinding, faultKindsOf, labelOfPlayedFault } from './findings.ts';
+import { wasAcknowledgedBefore } from './history.ts';
 import { checkRegisterHistory } from './register.ts';
 import type { ApplicationRun, InjectedFault } from './testbed.ts';
-
-export interface ApplicationVerdict {
-  outcome: ControllerOutcome;
-  /** The first is the headline. */
-  reasons: string[];
-  /** It is not judged because the experiment's file or one of its commands is wrong. */
-  isMistake?: true;
-}
 
 /**
  * The findings that count although no fault has acted. The run has first seen that `read` prints what `write` stores, so
@@ -36,35 +22,83 @@ export interface ApplicationVerdict {
  */
 const FINDINGS_WITHOUT_FAULT: readonly ApplicationFinding['kind'][] = ['stale', 'not-linearizable'];
 
-export function judgeApplicationRun(
-  experiment: ApplicationExperiment,
-  run: ApplicationRun,
-  { isDryRun = false } = {},
-): ApplicationVerdict {
-  const notJudged = (...reasons: string[]): ApplicationVerdict => ({ outcome: 'not-judged', reasons });
-  if (run.instrumentFailure !== undefined) return notJudged(`a part of Kontiki has failed: ${run.instrumentFailure}`);
-  if (run.end?.outcome === 'mistake') return { ...notJudged(run.end.reason), isMistake: true };
-  const findings = listApplicationFindings(experiment, run);
-  const reasons = [
-    ...(run.end?.outcome === 'failed' ? [`${describeMoment(run, run.faults.length - 1)}, ${run.end.reason}`] : []),
-    ...findings.map(({ reason }) => reason),
+export const judgeApplicationRun = (experiment: ApplicationExperiment, run: ApplicationRun, { isDryRun = false } = {}): LabVerdict =>
+  decideVerdict(applicationEvidenceOf(experiment, run, { isDryRun }), experiment.accept);
+
+export function judgeReplayedRun(experiment: ApplicationExperiment, run: ApplicationRun): LabVerdict {
+  const { doubts = [], ...evidence } = applicationEvidenceOf(experiment, run);
+  const doubt = 'the finding did not show, but real programs do not repeat exactly';
+  return decideVerdict({ ...evidence, doubts: [...doubts, doubt] }, experiment.accept);
+}
+
+function applicationEvidenceOf(experiment: ApplicationExperiment, run: ApplicationRun, { isDryRun = false } = {}): LabEvidence {
+  const { end, instrumentFailure } = run;
+  const found = listFindings(experiment, run);
+  const isSound = instrumentFailure === undefined && end?.outcome !== 'mistake';
+  const isExplained = injectedFaultsOf(run).some(hasActed) || found.some(({ needsFault }) => !needsFault);
+  const findings = isSound && isExplained ? found : [];
+  const listDoubts = (): string[] => {
+    if (instrumentFailure !== undefined) return [`a part of Kontiki has failed: ${instrumentFailure}`];
+    if (found.length > findings.length) return ['no fault acted, so none explains what went wrong', ...found.map(({ finding }) => finding.message)];
+    if (end !== undefined) return [end.outcome === 'failed' ? `the run cannot go on after this finding: ${end.reason}` : end.reason];
+    return isDryRun ? [] : listLackingEvidence(experiment, run);
+  };
+  const hasCuts = injectedFaultsOf(run).some(({ entry }) => entry.request.kind === 'power');
+  return {
+    title: experiment.name,
+    tookMs: run.durationMs,
+    summary: isDryRun ? 'dry run: the commands work, and the targets exist; no fault was injected' : summarizePass(experiment, run),
+    checks: isDryRun ? [{ name: 'the commands', unit: 'write', applied: countAcknowledged(run) }] : isSound ? countChecks(experiment, run) : [],
+    models: hasCuts ? ['the disk in a power cut'] : [],
+    findings: findings.map(({ finding }) => finding),
+    mistakes: instrumentFailure === undefined && end?.outcome === 'mistake' ? [end.reason] : [],
+    doubts: listDoubts(),
+    cases: run.faults.map((fault, at) => {
+      const objection = whyFaultProvesNothing(fault);
+      return {
+        name: `fault ${at + 1}: ${labelOfPlayedFault(fault)}`,
+        finding: findings.find((one) => one.fault === at)?.finding,
+        skipped: instrumentFailure ?? (at === run.faults.length - 1 ? end?.reason : undefined) ?? (objection && `it ${objection}`),
+      };
+    }),
+  };
+}
+
+function listFindings(experiment: ApplicationExperiment, run: ApplicationRun) {
+  const found = listApplicationFindings(experiment, run).map((one) => ({
+    fault: one.fault,
+    needsFault: !FINDINGS_WITHOUT_FAULT.includes(one.kind),
+    finding: { cause: causeOfApplicationFinding(experiment, run, one), message: one.reason },
+  }));
+  if (run.end?.outcome !== 'failed') return found;
+  const fault = run.faults.length - 1;
+  const cause = causeInVariant(experiment, `no recovery after ${faultKindsOf(run.faults[fault]!)}`);
+  return [{ fault, needsFault: true, finding: { cause, message: `${describeMoment(run, fault)}, ${run.end.reason}` } }, ...found];
+}
+
+function listLackingEvidence(experiment: ApplicationExperiment, run: ApplicationRun): string[] {
+  const isUndecided = experiment.client.model === 'register' && checkRegisterHistory(run).linearizable === undefined;
+  return [
+    ...withOverlappingFaults(experiment.faults).flatMap((entry) => whyNoEvidence(entry, run) ?? []),
+    ...listSilentReaders(experiment, run),
+    ...(isUndecided ? ['the search for an order of the operations has reached its limit; use fewer clients'] : []),
   ];
-  if (reasons.length > 0) {
-    const isExplained =
-      injectedFaultsOf(run).some(hasActed) || findings.some(({ kind }) => FINDINGS_WITHOUT_FAULT.includes(kind));
-    return isExplained
-      ? { outcome: 'failed', reasons }
-      : notJudged('no fault acted, so none explains what went wrong', ...reasons);
-  }
-  if (run.end !== undefined) return notJudged(run.end.reason);
-  if (isDryRun)
-    return { outcome: 'passed', reasons: ['dry run: the commands work, and the targets exist; no fault was injected'] };
-  const lacking = withOverlappingFaults(experiment.faults).flatMap((entry) => whyNoEvidence(entry, run) ?? []);
-  lacking.push(...listSilentReaders(experiment, run));
-  if (lacking.length > 0) return notJudged(...lacking);
-  if (experiment.client.model === 'register' && checkRegisterHistory(run).linearizable === undefined)
-    return notJudged('the search for an order of the operations has reached its limit; use fewer clients');
-  return { outcome: 'passed', reasons: [summarizePass(experiment, run)] };
+}
+
+/** Counts what the checkers of anomalies.ts look at: writes and reads after the last audit are not judged. */
+function countChecks({ client, expect }: ApplicationExperiment, run: ApplicationRun): CheckCount[] {
+  const { sinceMs = -Infinity, read = 0 } = run.audits.at(-1) ?? {};
+  const rows: [isAsked: boolean, name: string, unit: string, applied: number][] = [
+    [client.model === 'set', 'lostWrites', 'write', run.writes.filter((one) => wasAcknowledgedBefore(one, sinceMs)).length],
+    [client.model === 'register', 'linearizability', 'read', countReads(run)],
+    [expect.staleReads !== undefined, 'staleReads', 'read', run.reads.slice(0, read).filter(({ isOk }) => isOk).length],
+    [expect.duplicates !== undefined, 'duplicates', 'read', countReads(run)],
+    [expect.reordered !== undefined, 'reordered', 'read', run.reads.filter(({ order }) => order !== undefined).length],
+    [expect.outageMs !== undefined, 'outage', 'fault', run.faults.length],
+    [true, 'recovery', 'fault', run.applied.recovery],
+    [client.check !== undefined, 'check', 'time', run.applied.check],
+  ];
+  return rows.flatMap(([isRequired, name, unit, applied]) => (isRequired ? { name, unit, applied, isRequired } : []));
 }
 
 export const injectedFaultsOf = ({ faults }: Pick<ApplicationRun, 'faults'>): InjectedFault[] =>
@@ -117,7 +151,7 @@ function summarizePass({ client, expect }: ApplicationExperiment, run: Applicati
   const outage = `longest outage ${formatTimelineSeconds(Math.max(...outagesOf(run)))}`;
   const writes = `${countAcknowledged(run)} acknowledged writes`;
   if (client.model === 'register')
-    return `${writes} and ${countReads(run)} reads are linearizable in ${faults}; ${outage}`;
+    return `${writes} and ${countReads(run)} reads are ${checkRegisterHistory(run).linearizable ? '' : 'not '}linearizable in ${faults}; ${outage}`;
   const countNumbers = (found: readonly ReadAnomaly[]): number => found.flatMap(({ numbers }) => numbers).length;
   return [
     `${[...findLostWrites(run).values()].flat().length} of ${writes} lost in ${faults}`,

@@ -5,7 +5,7 @@
  * Read next: targets.ts, leases.ts (a fault's lifetime), pod-fault.ts (each kind), src/base/pod-faults.ts (the messages).
  */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { parsePodFaultRequest, type PodFaultEffect, type PodFaultProgress } from '#src/base/pod-faults.ts';
+import { parsePodFaultRequest, type PodFaultEffect, type PodFaultProgress, FORMER_SLOW_LINK, readPodFaultKind } from '#src/base/pod-faults.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
@@ -32,8 +32,8 @@ export function createPodFaultRoutes(context: ServerContext, kubelet: Kubelet): 
     { ports, tools, kubelet, clusterId: own.identity.clusterId },
     ports.log.scope('faults'),
   );
-  peers.onRequest(CHECK, async (_from, order) => await Promise.resolve(leases.check(order as NodeFaultOrder) ?? null));
-  peers.onRequest(BEGIN, (_from, order) => leases.begin(order as NodeFaultOrder).then(() => null));
+  peers.onRequest(CHECK, async (_from, order) => await Promise.resolve(leases.check(decodeOrder(order)) ?? null));
+  peers.onRequest(BEGIN, (_from, order) => leases.begin(decodeOrder(order)).then(() => null));
   peers.onRequest(ENDED, (_from, asked) => leases.ended(asked as Parameters<PodFaultLeases['ended']>[0]));
   const client = context.clientOf('system:apiserver', 'system:masters');
   const route = defineClusterRoute('POST faults', 'administrator', async ({ request: http, response }) => {
@@ -77,7 +77,7 @@ const endEarly = (peers: Peers, orders: readonly { node: string; id: string }[])
 async function beginOnAllNodes(peers: Peers, orders: readonly (NodeFaultOrder & { node: string })[]): Promise<void> {
   const limit = { timeoutMs: STEP_MS };
   for (const method of [CHECK, BEGIN]) {
-    const outcomes = await Promise.allSettled(orders.map((order) => peers.request(order.node, method, order, limit)));
+    const outcomes = await Promise.allSettled(orders.map((order) => peers.request(order.node, method, encodeOrder(order), limit)));
     for (const [at, outcome] of outcomes.entries()) {
       if (outcome.status === 'fulfilled') continue;
       const begun = orders.filter((_, other) => method === BEGIN && outcomes[other]?.status === 'fulfilled');
@@ -86,4 +86,12 @@ async function beginOnAllNodes(peers: Peers, orders: readonly (NodeFaultOrder & 
       throw podFaultRefusal(`${request.kind} cannot act on node ${node}: ${errorMessageOf(outcome.reason)}`);
     }
   }
+}
+
+const encodeOrder = (order: NodeFaultOrder): object =>
+  order.request.kind === 'slow-link' ? { ...order, request: { ...order.request, kind: FORMER_SLOW_LINK } } : order;
+
+function decodeOrder(sent: unknown): NodeFaultOrder {
+  const order = sent as NodeFaultOrder;
+  return { ...order, request: { ...order.request, kind: readPodFaultKind(order.request.kind) } };
 }

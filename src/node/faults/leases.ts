@@ -18,7 +18,7 @@ const PARTS_USED: Record<PodFaultKind, readonly string[]> = {
   kill: ['processes'],
   pause: ['processes'],
   isolate: [],
-  delay: ['delay'],
+  'slow-link': ['delay'],
   'slow-disk': ['disk'],
   'full-disk': ['disk'],
   'disk-errors': ['disk'],

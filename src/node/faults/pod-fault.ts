@@ -70,7 +70,7 @@ async function applyPodFault(host: PodFaultHost, order: NodeFaultOrder): Promise
         ({ uid }) => tools.dropPackets({ clusterId, podUid: uid }, filter),
         (count) => `dropped ${counted(count, 'packet')}`,
       );
-    case 'delay':
+    case 'slow-link':
       return await onEach(
         ({ uid }) => tools.delayPackets({ clusterId, podUid: uid }, request.byMs),
         (count) => `delayed ${counted(count, 'packet')} by ${request.byMs} ms`,

@@ -71,7 +71,15 @@ test('a write without $N gets a warning, since only a script could know the numb
   t.regex(listExperimentWarnings(readWith({ client: '{ write: sadd $n, read: r }' })).join(), /does not mention \$N/);
 });
 
+test('the former form and name of a fault mean the same as the present ones', (t) => {
+  const [former, present] = ['{ kind: delay, target: a=b, meanwhile: [{ kind: kill }, { kind: power, pods: other }] }', '{ slow-link: a=b, meanwhile: [{ kill: same }, { power: other }] }'].map((faults) => ({ ...readWith({ faults }).faults[0], given: undefined }));
+  t.deepEqual(former, present);
+});
+
 for (const [fields, message] of [
+  [{ faults: '{ kill: a=b, power: a=b }' }, /needs one fault with its target/],
+  [{ faults: '{ kill: same }' }, /faults.kill: is "same"; it must be pod/],
+  [{ faults: '{ kill: a=b, seed: 1 }' }, /seed: chooses one of the Pods/],
   [{ variants: '[{ name: a, values: { A: 1 } }, { name: b }]' }, /apply: uses \$\{A\}, which the variant 'b' lacks/],
   [{ client: '{ write: w, read: r, count: 17 }' }, /client.count: is 17; it must be a whole number from 1 to 16/],
   [{ client: '{ write: w, read: r, model: register }', expect: '{ staleReads: 0 }' }, /staleReads: is only for a set/],

@@ -1,12 +1,11 @@
 /** The judge of application experiments, against a model of a store whose defects are known, in virtual time. */
 import test from 'ava';
-import { renderApplicationReport } from '#src/lab/application/report.ts';
-import {
-  applicationExitCodeOf,
-  formatApplicationJunit,
-  formatReportedResult,
-} from '#src/lab/application/reported-result.ts';
-import { formatCaveats, formatFaultProgress, reportedResultOf } from '#src/lab/application/text.ts';
+import { renderApplicationSections } from '#src/lab/application/report.ts';
+import { formatCaveats, formatFaultProgress, explainedVerdictOf } from '#src/lab/application/text.ts';
+import { judgeReplayedRun } from '#src/lab/application/verdict.ts';
+import { formatVerdictsAsJunit } from '#src/lab/verdict/junit.ts';
+import { formatVerdict } from '#src/lab/verdict/text.ts';
+import { OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
 import { MODEL_FILE, type ModelStore, playModel } from '#test/support/application-model.ts';
 
 const loseThree: ModelStore['hit'] = (stored, fault) => {
@@ -31,6 +30,16 @@ const CASES: [title: string, store: ModelStore, exitCode: number, reason: RegExp
     /^3 of \d+ acknowledged writes lost in 3 faults/,
     expecting('lostWrites: 3'),
   ],
+  ['loses writes as is accepted', { hit: loseThree }, 0, /^3 of .* lost in 3 faults/, `${MODEL_FILE}accept: lost writes after power`],
+  [
+    'fails its check after an accepted loss',
+    { hit: loseThree, answer: (command, { faults }) => (command === 'check' && faults >= 3 ? refused : undefined) },
+    1,
+    /^after fault 3 .* 'check'/,
+    `${MODEL_FILE}accept: lost writes *`,
+  ],
+  ['loses writes as is accepted of another variant', { hit: loseThree }, 1, /^3 of/, `${MODEL_FILE}variants: { name: safe }\naccept: 'lazy: lost writes *'`],
+  ['never returns, as is accepted', { downMs: 1e9 }, 3, /^the run cannot go on/, `${expecting('recovery: 5s')}accept: no recovery after power`],
   ['is behind for a moment', { print: (all, { sinceMs }) => all.slice(sinceMs < 4000 ? 5 : 0).join(' ') }, 0, /^0 of/],
   [
     'prints an error in place of its numbers',
@@ -194,7 +203,7 @@ for (const [title, store, exitCode, reason, file] of CASES)
   test(`an application that ${title} gives the exit code ${exitCode}`, async (t) => {
     const { verdict } = await playModel(store, file);
     t.regex(verdict.reasons[0]!, reason);
-    t.is(applicationExitCodeOf([{ verdict }]), exitCode);
+    t.is(OUTCOME_EXIT_CODES[verdict.outcome], exitCode);
   });
 
 for (const [exitCode, stderr] of [
@@ -207,7 +216,7 @@ for (const [exitCode, stderr] of [
     const { verdict, tookMs } = await playModel({
       answer: () => ({ ...refused, exitCode, stderr, summary: 'its output' }),
     });
-    t.like(verdict, { isMistake: true, reasons: ["the shell cannot run 'write': its output"] });
+    t.like(verdict, { outcome: 'mistake', reasons: ["the shell cannot run 'write': its output"] });
     t.true(tookMs < 3000);
   });
 
@@ -216,7 +225,7 @@ test('a write that fails while the application answers reads is a mistake after 
     answer: (command) => (command === 'write' ? { ...refused, exitCode: 1 } : undefined),
   });
   t.regex(verdict.reasons[0]!, /^'write' has never succeeded, although .* 'read' has worked: refused; correct it/);
-  t.true(verdict.isMistake);
+  t.is(verdict.outcome, 'mistake');
   t.true(tookMs < 40_000);
 });
 
@@ -258,11 +267,11 @@ test('a dry run tries the commands, and injects nothing', async (t) => {
 async function reportsOf(store: ModelStore) {
   const { experiment, run, verdict } = await playModel(store);
   const result = { title: 'db', variant: '', seed: 1, run, verdict, tookMs: 1, afterwards: [] };
-  const reported = reportedResultOf(experiment, result);
+  const reported = explainedVerdictOf(experiment, result);
   return {
-    text: formatReportedResult(reported),
-    junit: formatApplicationJunit([reported]),
-    page: renderApplicationReport(experiment, [result], { again: '', source: '' }),
+    text: formatVerdict(reported).join('\n'),
+    junit: formatVerdictsAsJunit([reported]),
+    page: renderApplicationSections(experiment, result).join(''),
     progress: formatFaultProgress(experiment, run),
   };
 }
@@ -286,7 +295,7 @@ test('JUnit has every line of the terminal, also of a run that has passed', asyn
     effect: { notReached: ['emptyDir tmp'], data: 'reached' },
     hit: (stored) => void stored.push(1),
   });
-  t.regex(text, /^✔[^]*not reached: emptyDir tmp\n.*not forbidden by expect.duplicates: 1 duplicated write\n$/);
+  t.regex(text, /^✔[^]*not reached: emptyDir tmp\n.*not forbidden by expect.duplicates: 1 duplicated write\n +checked: lostWrites \(\d+ writes\), outage \(3 faults\), recovery \(3 faults\), check \(4 times\)/);
   t.true(junit.includes(`<system-out>${text}</system-out>`));
 });
 
@@ -305,4 +314,11 @@ test('a loss names the empty volumes of its Pod, and only if they were empty', a
   };
   t.regex(await linesOf({}), /^no volume of default\/db-0 had a file/m);
   t.notRegex(await linesOf({ effect: { data: 'reached' } }), /no volume/);
+});
+
+test('a replay that does not show the finding is not judged', async (t) => {
+  for (const [store, outcome] of [[{}, 'not-judged'], [{ hit: loseThree }, 'failed']] as const) {
+    const { experiment, run } = await playModel(store);
+    t.is(judgeReplayedRun(experiment, run).outcome, outcome);
+  }
 });

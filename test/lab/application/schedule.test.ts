@@ -9,7 +9,7 @@ const withFaults = (faults: string): string =>
 
 test('a seed repeats the schedule, which has each fault as often as the file says', (t) => {
   const experiment = readModelExperiment(
-    withFaults('{ kind: power, target: a=b, times: 3 }, { kind: kill, target: pod/a, times: 4 }'),
+    withFaults('{ power: a=b, times: 3 }, { kill: pod/a, times: 4 }'),
   );
   const schedule = scheduleApplicationFaults(experiment, 7);
   t.deepEqual(scheduleApplicationFaults(experiment, 7), schedule);
@@ -23,8 +23,8 @@ test('a seed repeats the schedule, which has each fault as often as the file say
   );
 });
 
-const NESTED = withFaults(`{ kind: pause, target: app=many, pods: one, for: 4s, times: 4,
-  meanwhile: { kind: power, pods: other, inRecovery: { kind: kill } } }`);
+const NESTED = withFaults(`{ pause: app=many, pods: one, for: 4s, times: 4,
+  meanwhile: { power: other, inRecovery: { kill: same } } }`);
 
 test('a fault begins during another on another Pod, and one in the recovery of the same Pod', async (t) => {
   const { injected, verdict } = await playModel({}, NESTED);
@@ -38,7 +38,7 @@ test('a fault begins during another on another Pod, and one in the recovery of t
 });
 
 test('a fault that came too late to overlap is no evidence', async (t) => {
-  const file = withFaults('{ kind: pause, target: app=db, for: 1s, meanwhile: { kind: kill } }');
+  const file = withFaults('{ pause: app=db, for: 1s, meanwhile: { kill: same } }');
   const { verdict } = await playModel({ injectMs: 2000 }, file);
   t.like(verdict, { outcome: 'not-judged', reasons: ['kill of app=db began only when the fault around it had ended'] });
 });
@@ -59,15 +59,15 @@ async function shrink(file: string, store: ModelStore, runs: number): Promise<st
 }
 
 test('shrinking leaves the two faults whose overlap loses a write, and shortens them', async (t) => {
-  const file = `order: listed${withFaults(`{ kind: kill, target: app=db, times: 2 },
-    { kind: pause, target: app=many, for: 4s, meanwhile: [{ kind: isolate, for: 1s }, { kind: power }] }, { kind: kill, target: app=db }`)}`;
+  const file = `order: listed${withFaults(`{ kill: app=db, times: 2 },
+    { pause: app=many, for: 4s, meanwhile: [{ isolate: same, for: 1s }, { power: same }] }, { kill: app=db }`)}`;
   const hit: ModelStore['hit'] = (stored, _, { kind, during }) =>
     void (kind === 'power' && during.includes('pause') && stored.shift());
   const [headline, , , ...faults] = await shrink(file, { hit }, 1);
   t.is(headline, 'shrunk to 2 of 5 faults; this schedule failed in the same way in 1 of 1 run:');
   t.regex(
     faults.join('\n'),
-    /^ +- \{ kind: pause, target: app=many, for: 1000ms, after: \d+ms, meanwhile: \[ \{ kind: power, [^{]*$/,
+    /^ +- \{ pause: app=many, for: 1000ms, after: \d+ms, meanwhile: \[ \{ power: same, [^{]*$/,
   );
 });
 
@@ -76,10 +76,10 @@ test('shrinking takes a fault out of the one around it, and tells the share of r
   const hit: ModelStore['hit'] = (stored, _, { kind }) =>
     void (kind === 'power' && (cuts += 1) % 2 === 1 && stored.shift());
   const lines = await shrink(
-    withFaults('{ kind: pause, target: app=db, for: 1s, meanwhile: { kind: power } }'),
+    withFaults('{ pause: app=db, for: 1s, meanwhile: { power: same } }'),
     { hit },
     4,
   );
   t.is(lines[0], 'shrunk to 1 of 2 faults; this schedule failed in the same way in 2 of 4 runs:');
-  t.regex(lines[3]!, /- \{ kind: power, target: app=db, after/);
+  t.regex(lines[3]!, /- \{ power: app=db, after/);
 });

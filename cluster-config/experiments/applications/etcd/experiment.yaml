@@ -16,13 +16,12 @@ client:
   read: etcdctl --endpoints etcd-$((CLIENT % 3)).etcd:2379 get number --print-value-only --consistency $CONSISTENCY
   timeout: 2s
 faults:
-  - kind: isolate
-    target: app=etcd
+  - isolate: app=etcd
     pods: one
     from: app=etcd
     for: 8s
     times: 3
-    meanwhile: { kind: pause, for: 2s, after: 1s } # the same member
+    meanwhile: { pause: same, for: 2s, after: 1s }
 variants:
   - { name: linearizable, values: { CONSISTENCY: l } }
   - { name: serializable, values: { CONSISTENCY: s } }

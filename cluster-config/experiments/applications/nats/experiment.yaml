@@ -15,7 +15,7 @@ client:
     info=$(bash -c "$REQUEST" - '$JS.API.STREAM.INFO.numbers' '{"subjects_filter":">"}')
     case $info in *'"state"'*) echo "$info" | grep -o '"n\.[0-9][0-9]*"' | tr -d '"n.' ;; *) echo "$info" >&2; exit 1 ;; esac
 faults:
-  - { kind: power, target: app=nats, times: 5 }
+  - { power: app=nats, times: 5 }
 expect: { lostWrites: 0, outage: 30s }
 values:
   # One request in NATS' text protocol, with its subject and body as arguments. It prints the reply.

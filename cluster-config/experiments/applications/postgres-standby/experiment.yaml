@@ -11,7 +11,7 @@ client:
   write: psql -h primary -U postgres -q -c "insert into numbers values ($N)"
   read: psql -h standby -U postgres -At -c 'select n from numbers'
 faults:
-  - { kind: isolate, target: role=standby, from: role=primary, for: 3s, times: 2 }
+  - { isolate: role=standby, from: role=primary, for: 3s, times: 2 }
 expect: { lostWrites: 0, staleReads: 0 }
 variants:
   - { name: remote-apply, values: { SYNCHRONOUS_COMMIT: remote_apply } }

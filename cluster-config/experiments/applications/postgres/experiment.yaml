@@ -10,7 +10,7 @@ client:
     -c "set client_min_messages = warning; create table if not exists numbers (n int primary key); insert into numbers values ($N)"
   read: psql postgres://postgres:experiment@postgres -At -c 'select n from numbers'
 faults:
-  - { kind: power, target: app=postgres, times: 5 }
+  - { power: app=postgres, times: 5 }
 expect: { lostWrites: 0, outage: 60s }
 variants:
   - { name: synchronous, values: { SYNCHRONOUS_COMMIT: 'on' } }

@@ -16,11 +16,10 @@ client:
     redis-cli -h "$primary" smembers numbers
   timeout: 2s
 faults:
-  - kind: isolate
-    target: pod/redis-2
+  - isolate: pod/redis-2
     from: app=redis
     for: 12s
-    meanwhile: { kind: pause, target: 'app=redis,statefulset.kubernetes.io/pod-name!=redis-2', after: 2s, for: 10s }
+    meanwhile: { pause: 'app=redis,statefulset.kubernetes.io/pod-name!=redis-2', after: 2s, for: 10s }
 expect: { lostWrites: 0 }
 variants:
   - { name: both-replicas, values: { REPLICAS: 2 } }

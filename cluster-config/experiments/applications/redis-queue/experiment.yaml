@@ -15,7 +15,7 @@ client:
     test "$answer" = stored
   read: redis-cli -h redis lrange queue 0 -1
 faults:
-  - { kind: pause, target: app=redis, for: 2s, times: 3 }
+  - { pause: app=redis, for: 2s, times: 3 }
 expect: { lostWrites: 0, duplicates: 0, reordered: 0 }
 values:
   PUSH: |

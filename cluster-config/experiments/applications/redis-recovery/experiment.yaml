@@ -10,7 +10,7 @@ client:
   write: test "$(redis-cli -h redis sadd numbers $N)" = 1
   read: redis-cli -h redis smembers numbers
 faults:
-  - { kind: power, target: app=redis, times: 2, inRecovery: { kind: power } }
+  - { power: app=redis, times: 2, inRecovery: { power: same } }
 expect: { lostWrites: 0 }
 variants:
   - { name: rename, values: { NEW_LOG: new.tmp } }

@@ -17,7 +17,7 @@ client:
     primary=$(redis-cli -h sentinel -p 26379 sentinel get-master-addr-by-name main | head -n 1)
     redis-cli -h "$primary" smembers numbers
 faults:
-  - { kind: isolate, target: app=redis, pods: one, from: part-of=redis, for: 6s, times: 4 }
+  - { isolate: app=redis, pods: one, from: part-of=redis, for: 6s, times: 4 }
 expect: { lostWrites: 0 }
 variants:
   - { name: wait, values: { REPLICAS: 1 } }

@@ -11,7 +11,7 @@ client:
   read: redis-cli -h redis smembers numbers
   probe: test "$(redis-cli -h redis ping)" = PONG
 faults:
-  - { kind: power, target: app=redis, times: 5 }
+  - { power: app=redis, times: 5 }
 expect: { lostWrites: 0, outage: 30s }
 variants: # each value replaces ${NAME} in the manifests, and is a variable of the commands
   - { name: always, values: { APPENDFSYNC: always } }

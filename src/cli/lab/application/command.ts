@@ -4,43 +4,22 @@
  * Read next: one-run.ts, testbed.ts (the cluster), src/lab/application/run.ts.
  */
 import { dirname, join, resolve } from 'node:path';
-import { isFault } from '#src/base/fault.ts';
 import { manifestFilesIn, readTextFile } from '#src/host/user-files.ts';
-import {
-  type ApplicationExperiment,
-  listExperimentWarnings,
-  readApplicationExperiment,
-} from '#src/lab/application/experiment.ts';
+import { type ApplicationExperiment, listExperimentWarnings, readApplicationExperiment, narrowToVariant } from '#src/lab/application/experiment.ts';
 import { APPLICATION_FAULT_TIMES_MAX } from '#src/lab/application/fault-entries.ts';
-import { renderApplicationReport } from '#src/lab/application/report.ts';
-import {
-  applicationExitCodeOf,
-  formatApplicationJunit,
-  formatReportedResult,
-  MISTAKE_EXIT_CODE,
-} from '#src/lab/application/reported-result.ts';
+import { renderApplicationSections } from '#src/lab/application/report.ts';
 import { applicationResultAsJson } from '#src/lab/application/result-json.ts';
-import { type ApplicationResult, reportedResultOf, SEED_NOTE } from '#src/lab/application/text.ts';
-import { OUTCOME_EXIT_CODES } from '#src/lab/controllers/verdict.ts';
-import { resolveOutputFlags, writeCommandOutputs } from '../../output-flags.ts';
+import { type ApplicationResult, SEED_NOTE, explainedVerdictOf } from '#src/lab/application/text.ts';
+import { judgeReplayedRun } from '#src/lab/application/verdict.ts';
 import { KONTIKI_INVOCATION } from '../../self.ts';
-import {
-  type ParsedFlags,
-  quoteShellWord,
-  readChoiceFlag,
-  readIntegerFlag,
-  readTextFlag,
-  UsageError,
-} from '../../usage.ts';
+import { type ParsedFlags, quoteShellWord, readChoiceFlag, readIntegerFlag, readTextFlag } from '../../usage.ts';
 import { readExperimentFileText } from '../file.ts';
-import {
-  type CrashStatesResult,
-  holdKeptState,
-  runCrashStates,
-  withKeptStateFlags,
-} from './crash-states/crash-states.ts';
+import { refuseIdleFlags } from '../idle-flags.ts';
+import { findingFileNameOf, replayCommandOf, type SavedRunFinding, writeRunFinding } from '../saved-finding.ts';
+import { VerdictWriter } from '../verdict-writer.ts';
+import { holdKeptState, runCrashStates, withKeptStateFlags } from './crash-states/crash-states.ts';
 import { APPLICATION_RUN_FLAGS } from './flags.ts';
-import { playAndJudgeVariant } from './one-run.ts';
+import { playAndJudgeVariant, type VariantRunOptions } from './one-run.ts';
 
 /** Faults: UsageError, LAB_FILE. */
 export function loadApplicationExperiment(path: string): ApplicationExperiment {
@@ -52,82 +31,91 @@ export function loadApplicationExperiment(path: string): ApplicationExperiment {
   });
 }
 
-/** Returns the exit code: 0 passed, 1 failed, 2 a mistake in the file or its commands, 3 not judged. */
-export async function applicationExperimentCommand(
-  path: string,
-  flags: ParsedFlags,
-  signal: AbortSignal,
-): Promise<number> {
-  const other = Object.keys(flags.values).find((name) => !(name in APPLICATION_RUN_FLAGS));
-  if (other !== undefined) throw new UsageError(`--${other} is not for experiments on an application; leave it out`);
-  let experiment: ApplicationExperiment;
-  try {
-    experiment = withKeptStateFlags(withFlags(loadApplicationExperiment(path), flags), flags);
-  } catch (error) {
-    if (!isFault(error, 'LAB_FILE')) throw error;
-    console.error(`kontiki lab: ${error.message} (${error.code})`);
-    return MISTAKE_EXIT_CODE;
-  }
-  if (flags.values['hold'] === true) return await holdKeptState({ experiment, path, flags, signal });
-  return await playExperiment({ experiment, path, flags, signal });
+/** The file in a finding's folder that `lab replay` reads. */
+export const APPLICATION_FINDING_FILE = 'finding.json';
+
+/** Returns the exit code. Faults: UsageError, LAB_FILE. */
+export async function applicationExperimentCommand(path: string, flags: ParsedFlags, signal: AbortSignal): Promise<number> {
+  return await playApplicationFile(loadApplicationExperiment(path), { path, flags, signal });
 }
 
-async function playExperiment(given: {
-  experiment: ApplicationExperiment;
-  path: string;
-  flags: ParsedFlags;
-  signal: AbortSignal;
-}): Promise<number> {
-  const { experiment, path, flags, signal } = given;
+export async function playApplicationFile(
+  whole: ApplicationExperiment,
+  given: { path: string; flags: ParsedFlags; signal: AbortSignal; isReplay?: true },
+): Promise<number> {
+  const { path, flags, signal, isReplay } = given;
+  const experiment = withKeptStateFlags(withFlags(whole, flags), flags);
+  refuseFlagsWithoutEffect(experiment, flags);
+  if (flags.values['hold'] === true) return await holdKeptState({ experiment, path, flags, signal });
   const first = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const count = readIntegerFlag(flags, 'seeds', 1, { min: 1, max: 1000 });
   const shrinkRuns = readIntegerFlag(flags, 'shrink', 0, { min: 0, max: 20 });
-  const findings = readTextFlag(flags, 'findings', APPLICATION_RUN_FLAGS.findings.default);
+  const keptFolder = readTextFlag(flags, 'state', '');
   const isDryRun = flags.values['dry-run'] === true;
-  if (isDryRun && flags.values['junit'] !== undefined)
-    throw new UsageError(
-      '--dry-run injects no fault, so its JUnit report would pass for nothing; leave out one of them',
-    );
-  const outputs = await resolveOutputFlags(flags, ['json', 'junit', 'html']);
-  const print = outputs.some(({ isStdout }) => isStdout) ? () => undefined : console.log;
+  const writer = await VerdictWriter.open(flags);
   const progress = flags.values['quiet'] === true ? () => undefined : console.error;
-  if (experiment.question !== '') print(`${experiment.question}\n`);
+  if (experiment.question !== '') writer.print(`${experiment.question}\n`);
   for (const warning of listExperimentWarnings(experiment)) console.error(`! ${warning}`);
   const results: ApplicationResult[] = [];
-  const crashStates: CrashStatesResult[] = [];
+  const crashStates: object[] = [];
   for (const variant of experiment.variants)
     for (let seed = first; seed < first + count && !signal.aborted; seed += 1) {
-      const names = [experiment.name, variant.name].filter((one) => one !== '');
-      const title = [...names, ...(count > 1 ? [`seed ${seed}`] : [])].join(', ');
-      const folder = join(findings, [...names, `seed-${seed}`].join('-').replaceAll(/[^\w.-]+|^\./g, '_'));
-      const setup = { experiment, variant, directory: resolve(dirname(path)), signal };
-      const options = { title, seed, isDryRun, shrinkRuns, folder, progress };
+      const title = [experiment.name, variant.name, count > 1 ? `seed ${seed}` : ''].filter(Boolean).join(', ');
+      const own = narrowToVariant({ ...experiment, variants: whole.variants }, variant);
+      const setup = { experiment: own, variant, directory: resolve(dirname(path)), signal };
+      const optionsOf = (engine: SavedRunFinding['engine']): VariantRunOptions => {
+        const run = { engine, experiment: path, variant: variant.name, seed };
+        const evidence = isReplay || keptFolder !== '' ? undefined : evidenceFolderOf(experiment, run, flags);
+        return { title, seed, isDryRun, shrinkRuns, progress, evidence };
+      };
       if (experiment.faults.length > 0) {
-        const result = await playAndJudgeVariant(setup, options);
+        const result = await playAndJudgeVariant(setup, optionsOf('application'));
+        if (isReplay) result.verdict = judgeReplayedRun(own, result.run);
         results.push(result);
-        print(formatReportedResult(reportedResultOf(experiment, result)));
+        writer.add(explainedVerdictOf(own, result));
         // Another seed would meet the same mistake.
-        if (result.verdict.isMistake) break;
+        if (result.verdict.outcome === 'mistake') break;
       }
       if (experiment.crashStates === undefined || signal.aborted) continue;
-      const result = await runCrashStates(setup, { ...options, path, keptFolder: readTextFlag(flags, 'state', '') });
-      crashStates.push(result);
-      print(formatReportedResult(result));
-      if (result.verdict.isMistake) break;
+      const { verdict, json } = await runCrashStates(setup, { ...optionsOf('crash-states'), keptFolder });
+      crashStates.push(json);
+      writer.add(verdict);
+      if (verdict.outcome === 'mistake') break;
     }
   const more = ['variant', 'times', 'state'].flatMap((name) =>
     name in flags.values ? ` --${name} ${quoteShellWord(String(flags.values[name]))}` : [],
   );
   const again = `${KONTIKI_INVOCATION} lab run ${quoteShellWord(path)} --seed ${first}${count > 1 ? ` --seeds ${count}` : ''}${more.join('')}`;
-  print(isDryRun ? `with faults: ${again}` : `again: ${again}\n${SEED_NOTE}`);
-  const isWritten = await writeCommandOutputs(outputs, {
-    json: () =>
-      `${JSON.stringify({ name: experiment.name, results: [...results.map((one) => applicationResultAsJson(experiment, one)), ...crashStates.map(({ json }) => json)] })}\n`,
-    junit: () => formatApplicationJunit([...results.map((one) => reportedResultOf(experiment, one)), ...crashStates]),
-    html: () =>
-      renderApplicationReport(experiment, results, { again, crashStates, source: readExperimentFileText(path) }),
+  if (isDryRun) writer.print(`with faults: ${again}`);
+  else if (results.length > 0) writer.print(SEED_NOTE);
+  return await writer.finish({
+    name: experiment.name,
+    question: experiment.question,
+    again,
+    source: readExperimentFileText(path),
+    sections: () => results.flatMap((one) => renderApplicationSections(experiment, one)),
+    json: () => ({ results: [...results.map((one) => applicationResultAsJson(experiment, one)), ...crashStates] }),
   });
-  return isWritten ? applicationExitCodeOf([...results, ...crashStates]) : OUTCOME_EXIT_CODES.failed;
+}
+
+function evidenceFolderOf({ name, faults }: ApplicationExperiment, run: Omit<SavedRunFinding, 'cause'>, flags: ParsedFlags): VariantRunOptions['evidence'] {
+  const words = [name, run.variant, `seed-${run.seed}`, run.engine === 'crash-states' && faults.length > 0 ? run.engine : ''];
+  const folder = join(readTextFlag(flags, 'findings', APPLICATION_RUN_FLAGS.findings.default), findingFileNameOf(words.filter(Boolean)));
+  const times = 'times' in flags.values ? Number(flags.values['times']) : undefined;
+  return {
+    folder,
+    async saveFinding(cause) {
+      await writeRunFinding(join(folder, APPLICATION_FINDING_FILE), { ...run, cause, times });
+      return replayCommandOf(folder);
+    },
+  };
+}
+
+function refuseFlagsWithoutEffect({ faults }: ApplicationExperiment, flags: ParsedFlags): void {
+  const others = Object.keys(flags.values).filter((name) => !(name in APPLICATION_RUN_FLAGS));
+  refuseIdleFlags(flags, others, 'is not for experiments on an application; leave it out');
+  if (faults.length === 0) refuseIdleFlags(flags, ['times', 'shrink'], "is for 'faults', and has no effect on crash states; leave it out");
+  if ('dry-run' in flags.values) refuseIdleFlags(flags, ['junit', 'shrink'], 'needs faults, and --dry-run injects none; leave out one of them');
 }
 
 function withFlags(experiment: ApplicationExperiment, flags: ParsedFlags): ApplicationExperiment {

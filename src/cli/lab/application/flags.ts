@@ -1,4 +1,5 @@
 /** The flags of `kontiki lab run` for an experiment on an application. */
+import { VERDICT_FLAGS } from '../verdict-writer.ts';
 
 export const APPLICATION_RUN_FLAGS = {
   'dry-run': { type: 'boolean', meaning: 'install the application and try the commands and targets, without a fault' },
@@ -11,16 +12,7 @@ export const APPLICATION_RUN_FLAGS = {
     value: 'RUNS',
     meaning: 'after a failure, look for a smaller schedule that fails too, with this many runs of each',
   },
-  findings: {
-    type: 'string',
-    value: 'DIR',
-    default: 'findings',
-    meaning: 'the folder for the history and the claims of a run that failed',
-  },
   state: { type: 'string', value: 'DIR', meaning: 'judge only this crash state, which a run has kept' },
   hold: { type: 'boolean', meaning: 'with --state: start the Pod on it, and leave it to you until Ctrl-C' },
-  html: { type: 'string', value: 'FILE', meaning: 'write a self-contained report with a timeline of each run' },
-  json: { type: 'string', value: 'FILE', meaning: 'write the verdicts and the histories (- for stdout)' },
-  junit: { type: 'string', value: 'FILE', meaning: 'write a JUnit report (- for stdout)' },
-  quiet: { type: 'boolean', meaning: 'do not show progress' },
+  ...VERDICT_FLAGS,
 } as const;

@@ -1,5 +1,4 @@
 /** Plays and judges one variant with one seed. After a failure it saves the evidence, and may shrink the schedule. */
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
@@ -25,8 +24,8 @@ export interface VariantRunOptions {
   isDryRun: boolean;
   /** How often each smaller schedule is tried; 0 for no shrinking. */
   shrinkRuns: number;
-  /** Where the evidence of a failure goes. */
-  folder: string;
+  /** Where the evidence of a failure goes; undefined in a replay, which leaves that of the first run as it is. */
+  evidence: { folder: string; saveFinding: (cause: string) => Promise<string> } | undefined;
   progress: (line: string) => void;
 }
 
@@ -35,10 +34,11 @@ export async function playAndJudgeVariant(
   options: VariantRunOptions,
 ): Promise<ApplicationResult> {
   const { experiment, variant, signal } = setup;
-  const { title, seed, isDryRun, shrinkRuns, folder, progress } = options;
+  const { title, seed, isDryRun, shrinkRuns, evidence, progress } = options;
   const startedMs = performance.now();
   const schedule = scheduleApplicationFaults(experiment, seed);
   const afterwards: string[] = [];
+  let again: string | undefined;
   const show = (line: string): void => progress(`  ${line}`);
   progress(`${title}: starting a cluster`);
   const run = await playInNewCluster(
@@ -51,7 +51,7 @@ export async function playAndJudgeVariant(
     },
     async (played, api) => {
       const verdict = judgeApplicationRun(experiment, played, { isDryRun });
-      if (verdict.outcome !== 'failed') return;
+      if (verdict.outcome !== 'failed' || evidence === undefined) return;
       const history = applicationResultAsJson(experiment, {
         variant: variant.name,
         seed,
@@ -59,7 +59,13 @@ export async function playAndJudgeVariant(
         verdict,
         afterwards,
       });
-      afterwards.push(...(await saveEvidence({ api, run: played, history, folder })));
+      const { folder, saveFinding } = evidence;
+      try {
+        again = await saveFinding(verdict.findings.find(({ isAccepted }) => !isAccepted)!.cause);
+        afterwards.push(...(await saveEvidence({ api, run: played, history, folder })));
+      } catch (error) {
+        afterwards.push(`not all could be saved in ${folder}: ${errorMessageOf(error)}`);
+      }
     },
   );
   const verdict = judgeApplicationRun(experiment, run, { isDryRun });
@@ -78,7 +84,7 @@ export async function playAndJudgeVariant(
     const shrunk = await shrinkApplicationSchedule(experiment, { schedule, run }, { runs: shrinkRuns, play, signal });
     afterwards.push(...formatShrunkSchedule(shrunk));
   }
-  return { title, variant: variant.name, seed, run, verdict, tookMs, afterwards };
+  return { title, variant: variant.name, seed, run, verdict, tookMs, afterwards, again };
 }
 
 /** A cluster or an application that cannot be set up gives a run that is not judged. */
@@ -109,7 +115,7 @@ async function playInNewCluster(
   }
 }
 
-/** Returns the lines that say what was saved. The verdict does not depend on it. */
+/** Returns the lines that say what was saved. */
 async function saveEvidence(of: {
   api: LabApiConnection;
   run: ApplicationRun;
@@ -117,13 +123,8 @@ async function saveEvidence(of: {
   folder: string;
 }): Promise<string[]> {
   const { api, run, history, folder } = of;
-  try {
-    await mkdir(folder, { recursive: true });
     await writePrivateFileAtomically(join(folder, HISTORY_FILE), `${JSON.stringify(history)}\n`);
     const pods = new Set(injectedFaultsOf(run).flatMap((fault) => fault.pods));
     const { files, failures } = await saveClaimFiles(api, { pods, folder });
     return [`saved in ${folder}: ${[HISTORY_FILE, ...files].join(', ')}`, ...failures];
-  } catch (error) {
-    return [`not all could be saved in ${folder}: ${errorMessageOf(error)}`];
-  }
 }

@@ -28,7 +28,7 @@ import {
   writesOfState,
 } from './states.ts';
 import { waitForTargetPods } from './target.ts';
-import type { CrashStatesRun, CrashTestbed, TestedState } from './testbed.ts';
+import { type CrashStatesRun, type CrashTestbed, type TestedState, createCrashStatesRun } from './testbed.ts';
 import { describeCut } from './wording.ts';
 
 const FLIPPED_BITS_MAX = 40;
@@ -44,7 +44,7 @@ export interface CrashStatesOptions {
   onProgress?: (line: string, isStep: boolean) => void;
 }
 
-export type CrashStatesExperiment = Pick<ApplicationExperiment, 'client' | 'expect'> & { crashStates: CrashStatesSpec };
+export type CrashStatesExperiment = Pick<ApplicationExperiment, 'client' | 'expect' | 'accept' | 'variants'> & { crashStates: CrashStatesSpec };
 
 /** Never rejects: whatever keeps the run from going on is in its `end`. */
 export function playCrashStates(
@@ -85,7 +85,7 @@ class CrashStatesPlayer {
   readonly #judge: RecoveryJudge;
   readonly #recorder: CrashRecorder;
   readonly #tools: StateSearchTools;
-  readonly #run: CrashStatesRun = { rounds: [], unconfirmed: [] };
+  readonly #run = createCrashStatesRun();
   readonly #rounds: CrashRoundPlayer;
 
   constructor(experiment: CrashStatesExperiment, testbed: CrashTestbed, options: CrashStatesOptions) {
@@ -97,7 +97,7 @@ class CrashStatesPlayer {
     const say = (line: string, isStep?: boolean): void => this.#say(line, isStep);
     this.#rounds = new CrashRoundPlayer(this.#run, {
       ...options,
-      expect: experiment.expect,
+      experiment,
       testbed,
       judge: this.#judge,
       say,

@@ -10,7 +10,7 @@ import type { JournalCommits } from '#src/base/crash-states.ts';
 import type { ApplicationExperiment } from '../experiment.ts';
 import { runEndFault } from '../run-control.ts';
 import type { ClientCommandResult } from '../testbed.ts';
-import type { CrashTestbed, TestedState } from './testbed.ts';
+import type { CrashTestbed, TestedState, CrashStateCheck } from './testbed.ts';
 import { formatNumbers } from './wording.ts';
 
 /** How long Kontiki may take to mount the claims and start a container. That time is not the application's. */
@@ -19,14 +19,16 @@ const CONTAINER_START_MS = 120_000;
 const SETTLE_MS = 3000;
 const SHOWN_AFTER_MS = 5000;
 const READ_TIMEOUT_MS = 30_000;
+const NO_RECOVERY = 'no recovery';
 const POLL_MS = { min: 20, max: 500 };
 
+/** A `symptom` is the `reason` without its numbers and outputs. */
 export type Recovery =
   | { type: 'good'; tookMs: number; exits: number }
   /** The application has answered, and has lost or invented a number. */
-  | { type: 'wrong'; reason: string }
+  | { type: 'wrong'; reason: string; symptom: string }
   /** It has exited, or the client's commands keep failing. With `isLate`, it might have worked after a longer wait. */
-  | { type: 'refused'; reason: string; isLate?: true };
+  | { type: 'refused'; reason: string; symptom: string; isLate?: true };
 
 export interface RecoveryLimits {
   ms: number;
@@ -78,10 +80,11 @@ export class RecoveryJudge {
     }
   }
 
-  /** Judges the application, which has been started on this state. */
-  async judge(state: Omit<TestedState, 'images' | 'diskBytes'>, limits: RecoveryLimits): Promise<Recovery> {
+  /** Judges the application, which has been started on this state. Adds the checks that it makes to `applied`. */
+  async judge(state: Omit<TestedState, 'images' | 'diskBytes'>, limits: RecoveryLimits, applied = new Set<CrashStateCheck>()): Promise<Recovery> {
     const beganMs = this.#testbed.nowMs();
-    const trial: Trial = { state, written: undefined, wrong: undefined, whyNot: 'the Pod is not ready' };
+    if (state.kind === 'crash') applied.add('recovery');
+    const trial: Trial = { state, applied, symptom: NO_RECOVERY, written: undefined, wrong: undefined, whyNot: 'the Pod is not ready' };
     for (; ; await this.pause(beganMs)) {
       const { isReady, exits } = await this.#testbed.progress();
       if (isReady && (await this.#works(trial)))
@@ -90,12 +93,13 @@ export class RecoveryJudge {
       if (nowMs - beganMs > SHOWN_AFTER_MS) this.#onWait(`waiting for the application: ${trial.whyNot}`);
       const hasGivenUp = exits >= limits.exits;
       if (trial.wrong !== undefined) {
-        if (nowMs - trial.wrong.sinceMs >= SETTLE_MS) return { type: 'wrong', reason: trial.wrong.reason };
-      } else if (hasGivenUp) return { type: 'refused', reason: `does not start: it has exited ${exits} times` };
+        if (nowMs - trial.wrong.sinceMs >= SETTLE_MS) return { type: 'wrong', ...trial.wrong };
+      } else if (hasGivenUp) return { type: 'refused', symptom: NO_RECOVERY, reason: `does not start: it has exited ${exits} times` };
       else if (nowMs - beganMs >= limits.ms)
         return {
           type: 'refused',
-          isLate: true,
+isLate: true,
+symptom: trial.symptom,
           reason: `does not work within ${Math.round(limits.ms / 1000)} s: ${trial.whyNot}`,
         };
     }
@@ -117,6 +121,7 @@ export class RecoveryJudge {
     ): false => {
       if (isShellBroken) throw runEndFault('instrument', `the client cannot run '${command}': ${summary}`);
       trial.whyNot = `'${command}' fails: ${summary}`;
+      trial.symptom = command === 'write' ? NO_RECOVERY : `a failing '${command}'`;
       return false;
     };
     if (trial.written === undefined) {
@@ -134,26 +139,43 @@ export class RecoveryJudge {
     const odd = words.find((word) => !/^-?\d+$/.test(word));
     if (odd !== undefined)
       return fails('read', { summary: `it printed '${odd.slice(0, 60)}', which is no number (${read.summary})` });
-    const reason = this.#whatIsWrong(trial, new Set(words.map(Number)));
-    trial.wrong = reason === undefined ? undefined : { reason, sinceMs: trial.wrong?.sinceMs ?? this.#testbed.nowMs() };
-    if (reason !== undefined || trial.written === undefined) return false;
-    if (client.check === undefined) return true;
-    const checked = await this.#testbed.run('check', { timeoutMs });
-    return checked.isOk || fails('check', checked);
+    const wrong = this.#whatIsWrong(trial, words.map(Number));
+    trial.wrong = wrong && { ...wrong, sinceMs: trial.wrong?.sinceMs ?? this.#testbed.nowMs() };
+    if (wrong !== undefined || trial.written === undefined) return false;
+    for (const command of ['probe', 'check'] as const) {
+      if (client[command] === undefined) continue;
+      trial.applied.add(command);
+      const result = await this.#testbed.run(command, { timeoutMs: command === 'probe' ? client.timeoutMs : timeoutMs });
+      if (!result.isOk) return fails(command, result);
+    }
+    return true;
   }
 
-  #whatIsWrong({ state: { acknowledged, unwritten }, written }: Trial, found: ReadonlySet<number>): string | undefined {
+  #whatIsWrong({ state: { acknowledged, unwritten }, written, applied }: Trial, printed: readonly number[]) {
+    const { lostWrites, duplicates = Infinity, reordered = Infinity } = this.#experiment.expect;
+    const found = new Set<number>();
+    const repeated = new Set<number>();
+    for (const n of printed) (found.has(n) ? repeated : found).add(n);
     const lost = acknowledged.filter((n) => !found.has(n));
     const invented = [...found]
       .filter((n) => n < 1 || n > this.#lastNumber || (n >= unwritten.from && n <= unwritten.to))
       .sort((a, b) => a - b);
-    const reasons = [];
-    if (lost.length > this.#experiment.expect.lostWrites)
-      reasons.push(`has lost ${lost.length} of ${acknowledged.length} acknowledged writes (${formatNumbers(lost)})`);
-    if (invented.length > 0) reasons.push(`answers with ${formatNumbers(invented)}, which nobody had written by then`);
-    if (written !== undefined && !found.has(written))
-      reasons.push(`acknowledges the write of ${written} after its recovery, and then does not have it`);
-    return reasons.length === 0 ? undefined : reasons.join(', and ');
+    // One client has written them in ascending order. A write that failed may have any place.
+    const isAcknowledged = new Set([...acknowledged, written]);
+    let highest = 0;
+    const late = [...found].filter((n) => n < (highest = Math.max(highest, n)) && isAcknowledged.has(n));
+    applied.add('duplicates');
+    if (acknowledged.length > 0) applied.add('lostWrites').add('reordered');
+    const rows: [isWrong: boolean, symptom: string, reason: string][] = [
+      [lost.length > lostWrites, 'lost writes', `has lost ${lost.length} of ${acknowledged.length} acknowledged writes (${formatNumbers(lost)})`],
+      [invented.length > 0, 'invented numbers', `answers with ${formatNumbers(invented)}, which nobody had written by then`],
+      [written !== undefined && !found.has(written), 'a lost new write', `acknowledges the write of ${written} after its recovery, and then does not have it`],
+      [repeated.size > duplicates, 'duplicates', `has ${formatNumbers([...repeated])} twice`],
+      [late.length > reordered, 'reordered writes', `lists ${formatNumbers(late)} after later writes`],
+    ];
+    const wrong = rows.filter(([isWrong]) => isWrong);
+    if (wrong.length === 0) return undefined;
+    return { symptom: wrong.map(([, symptom]) => symptom).join(' and '), reason: wrong.map(([, , reason]) => reason).join(', and ') };
   }
 }
 
@@ -162,6 +184,8 @@ interface Trial {
   /** The number that the application has taken after its recovery. */
   written: number | undefined;
   /** Set while the latest answer is wrong. */
-  wrong: { reason: string; sinceMs: number } | undefined;
+  wrong: { reason: string; symptom: string; sinceMs: number } | undefined;
   whyNot: string;
+  symptom: string;
+  applied: Set<CrashStateCheck>;
 }

@@ -1,10 +1,11 @@
-/** Plays the states of one kind until one is bad, confirms that, and describes it. It sets the limits of a recovery. */
-import type { ApplicationExpectations } from '../experiment.ts';
+/** Plays the states of one kind until one is bad in a way that the file does not accept, confirms that, and describes it. */
+import { matchesCause } from '../../verdict/accept.ts';
+import { type ApplicationExperiment, causeInVariant } from '../experiment.ts';
 import { counted } from '../findings.ts';
 import { type DiskFiles, listDiskFiles } from './files.ts';
 import type { DiskImage } from './record.ts';
 import type { Recovery, RecoveryJudge, RecoveryLimits } from './recovery.ts';
-import type { CrashRound, CrashRoundKind, CrashStatesRun, CrashTestbed, TestedState } from './testbed.ts';
+import type { CrashRound, CrashRoundKind, CrashStatesRun, CrashTestbed, TestedState, CrashStateCheck } from './testbed.ts';
 import { CrashStateWording } from './wording.ts';
 
 /** A refusal of damage is no finding. It is waited for this long, or this many times as long as the slowest recovery. */
@@ -26,7 +27,7 @@ export interface CandidateState extends TestedState {
 export type CrashRoundPlan = Pick<CrashRound, 'kind' | 'found' | 'chosen' | 'recorded'>;
 
 interface CrashRoundParts {
-  expect: ApplicationExpectations;
+  experiment: Pick<ApplicationExperiment, 'expect' | 'accept' | 'variants'>;
   testbed: CrashTestbed;
   judge: RecoveryJudge;
   isDryRun?: boolean;
@@ -68,7 +69,9 @@ export class CrashRoundPlayer {
         round.found = round.chosen = round.tried;
         return;
       }
-      if ((await this.#playState(candidate)) === 'refused') round.refused += 1;
+      const applied = new Set<CrashStateCheck>();
+      if ((await this.#playState(candidate, applied)) === 'refused') round.refused += 1;
+      for (const check of applied) this.#run.applied[check] = (this.#run.applied[check] ?? 0) + 1;
       round.tried += 1;
       round.tookMs = this.#parts.testbed.nowMs() - beganMs;
       this.#parts.say(`${round.kind}: ${round.tried} of ${round.chosen} states tried`, false);
@@ -76,22 +79,26 @@ export class CrashRoundPlayer {
   }
 
   /** A bad state counts when it was bad in two of three plays, since a busy machine can make one recovery late. */
-  async #playState(candidate: CandidateState): Promise<Recovery['type']> {
+  async #playState(candidate: CandidateState, applied: Set<CrashStateCheck>): Promise<Recovery['type']> {
     const { kind, images, moment } = candidate;
-    const bad: Exclude<Recovery, { type: 'good' }>[] = [];
+    const bad: (Exclude<Recovery, { type: 'good' }> & { cause: string })[] = [];
     for (let plays = 1; ; plays += 1) {
       const beganMs = this.#parts.testbed.nowMs();
       await this.#parts.judge.start(candidate);
-      const recovery = await this.#parts.judge.judge(candidate, this.limitsOf(kind));
+      const recovery = await this.#parts.judge.judge(candidate, this.limitsOf(kind), applied);
       if (recovery.type === 'good') this.#slowestGoodMs = Math.max(this.#slowestGoodMs, recovery.tookMs);
-      else if (kind === 'crash' || recovery.type === 'wrong') bad.push(recovery);
+      else if (kind === 'crash' || recovery.type === 'wrong') {
+        const cause = this.#causeOf(candidate, recovery.symptom);
+        if (!matchesCause(this.#parts.experiment.accept, cause)) bad.push({ ...recovery, cause });
+        else if (plays === 1) this.#run.accepted.push({ cause, moment, reason: recovery.reason });
+      }
       const [first] = bad;
       if (first === undefined) {
         if (recovery.type === 'good') this.lastGood = images;
         return recovery.type;
       }
       if (bad.length === 2) {
-        await this.#noteFinding(candidate, bad[1]!.reason, beganMs);
+        await this.#noteFinding(candidate, bad[1]!, beganMs);
         return 'wrong';
       }
       if (plays === 3) {
@@ -106,7 +113,13 @@ export class CrashRoundPlayer {
     }
   }
 
-  async #noteFinding(candidate: CandidateState, reason: string, sinceMs: number): Promise<void> {
+  /** Many programs are unsafe only until their first write, and accepting that must not accept the same failure later. */
+  #causeOf({ kind, acknowledged }: TestedState, symptom: string): string {
+    const when = acknowledged.length === 0 ? ' before the first acknowledged write' : '';
+    return causeInVariant(this.#parts.experiment, `${symptom} after ${kind === 'crash' ? 'a cut' : kind}${when}`);
+  }
+
+  async #noteFinding(candidate: CandidateState, { reason, cause }: { reason: string; cause: string }, sinceMs: number): Promise<void> {
     const { store } = this.#parts.testbed;
     const { kind, images, diskBytes, acknowledged, unwritten, moment } = candidate;
     const wording = new CrashStateWording(this.#run.target!.claims);
@@ -118,6 +131,7 @@ export class CrashRoundPlayer {
     const logs = new Set(notes.sort((a, b) => a.atMs - b.atMs).map(({ label }) => label));
     this.#run.finding = {
       state: { kind, images, diskBytes, acknowledged, unwritten },
+      cause,
       reason,
       moment,
       details: candidate.details(wording),
@@ -128,7 +142,7 @@ export class CrashRoundPlayer {
   }
 
   limitsOf(kind: CrashRoundKind): RecoveryLimits {
-    const ms = this.#parts.expect.recoveryMs;
+    const ms = this.#parts.experiment.expect.recoveryMs;
     const exits = this.#usualExits;
     if (kind === 'crash') return { ms, exits: exits + EXITS.crash };
     return { ms: Math.min(ms, Math.max(REFUSAL.ms, REFUSAL.times * this.#slowestGoodMs)), exits: exits + EXITS.damage };

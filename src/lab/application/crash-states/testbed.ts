@@ -49,6 +49,7 @@ export interface CrashRound {
 
 export interface CrashFinding {
   state: TestedState;
+  cause: string;
   /** For example "lost the acknowledged number 3". */
   reason: string;
   /** For example "cut 14 of 51, during the write of 4". */
@@ -62,10 +63,18 @@ export interface CrashFinding {
   logs: string[];
 }
 
+export type CrashStateCheck = 'recovery' | 'lostWrites' | 'duplicates' | 'reordered' | 'probe' | 'check';
+
+export const createCrashStatesRun = (): CrashStatesRun => ({ rounds: [], unconfirmed: [], accepted: [], applied: {} });
+
 export interface CrashStatesRun {
   target?: CrashStatesTarget;
   rounds: CrashRound[];
+  /** The finding that has ended the run, and those that the file accepts. */
   finding?: CrashFinding;
+  accepted: Pick<CrashFinding, 'cause' | 'reason' | 'moment'>[];
+  /** The number of states on which each check was made. */
+  applied: Partial<Record<CrashStateCheck, number>>;
   /** The states that were bad in only one of three plays. A busy machine can explain only those that were late. */
   unconfirmed: { moment: string; reason: string; isLate: boolean }[];
   /** Why the run could not go on. `isMistake` blames the experiment's file or commands. */

@@ -1,11 +1,10 @@
 /** Judges a run on crash states, and says what was tried. Pure. */
-import type { JunitCase } from '#src/lab/controllers/junit.ts';
+import type { CheckCount } from '#src/sim/check.ts';
+import { decideVerdict, type LabEvidence, type LabFinding, type LabVerdict } from '../../verdict/verdict.ts';
+import type { ApplicationExperiment } from '../experiment.ts';
 import { counted } from '../findings.ts';
-import type { ReportedResult } from '../reported-result.ts';
 import { DRAWN_SUBSETS } from './subsets.ts';
 import type { CrashFinding, CrashRound, CrashRoundKind, CrashStatesRun } from './testbed.ts';
-
-export type CrashStatesReport = Pick<ReportedResult, 'verdict' | 'lines' | 'cases'>;
 
 const NOUNS: Record<CrashRoundKind, string> = {
   crash: 'crash state',
@@ -21,47 +20,59 @@ const WHY_NO_STATE: Record<CrashRoundKind, string> = {
   'failed-sync': "the client's writes sent no request to the disk, so none can fail",
 };
 
-export function reportCrashStates(run: CrashStatesRun, { isDryRun = false } = {}): CrashStatesReport {
-  const { finding, rounds } = run;
-  const cases = rounds.map((round): JunitCase => {
-    const isWhole = round.tried === round.chosen && round.tried > 0 && !(finding && round === rounds.at(-1));
-    const name = `${NOUNS[round.kind]}s${round.recorded ? ` with ${round.recorded.commits} commits` : ''}`;
-    // The case of the verdict has the failure, so that a finding counts once.
-    return isWhole
-      ? { name }
-      : { name, result: { tag: 'skipped', message: `see the verdict: ${describeRound(round)}` } };
-  });
-  const verdict = isDryRun && run.end === undefined ? dryRunVerdictOf(rounds) : judge(run);
-  const lines = [
-    ...(finding && verdict.outcome === 'failed' ? describeFinding(finding) : []),
-    ...describeCoverage(run),
-  ];
-  return { verdict, lines, cases };
-}
-
-function dryRunVerdictOf(rounds: readonly CrashRound[]): CrashStatesReport['verdict'] {
-  const count = rounds.reduce((sum, { chosen }) => sum + chosen, 0);
-  return {
-    outcome: 'passed',
-    reasons: [`dry run: the commands work, and a run would try up to ${counted(count, 'state')}`],
-  };
-}
-
-function judge({ end, finding, rounds, unconfirmed }: CrashStatesRun): CrashStatesReport['verdict'] {
-  if (end !== undefined)
-    return { outcome: 'not-judged', reasons: [end.reason], ...(end.isMistake && { isMistake: true }) };
-  if (finding !== undefined) {
-    const { kind } = finding.state;
-    const damage = kind === 'crash' || kind === 'failed-sync' ? '' : ` with a ${NOUNS[kind]}`;
-    return { outcome: 'failed', reasons: [`after ${finding.moment}${damage}, the application ${finding.reason}`] };
-  }
+export function judgeCrashStates(experiment: ApplicationExperiment, run: CrashStatesRun, { isDryRun = false, isKeptState = false } = {}): LabVerdict {
+  const { end, rounds, accepted, unconfirmed } = run;
+  const finding = end === undefined && run.finding !== undefined ? findingOf(run.finding) : undefined;
+  const chosen = rounds.reduce((sum, round) => sum + round.chosen, 0);
   const doubts = [
     ...unconfirmed.flatMap((one) => (one.isLate ? [] : describeUnconfirmed(one))),
-    ...rounds.flatMap(({ kind, tried }) => (tried === 0 ? `${WHY_NO_STATE[kind]}; leave ${kind} out` : [])),
+    ...rounds.flatMap(({ kind, tried }) => (tried === 0 && !isDryRun ? `${WHY_NO_STATE[kind]}; leave ${kind} out` : [])),
   ];
-  if (doubts.length > 0) return { outcome: 'not-judged', reasons: doubts };
-  if (rounds.length === 0) return { outcome: 'not-judged', reasons: ['no state was tried'] };
-  return { outcome: 'passed', reasons: [`no bad state in ${describeRounds(rounds)}`] };
+  const evidence: LabEvidence = {
+    title: experiment.name,
+    tookMs: rounds.reduce((sum, { tookMs }) => sum + tookMs, 0),
+    summary: isDryRun
+      ? `dry run: the commands work, and a run would try up to ${counted(chosen, 'state')}`
+      : `no bad state${accepted.length > 0 ? ` but ${accepted.length} accepted` : ''} in ${describeRounds(rounds)}`,
+    // One kept state may be from before the first write, and then has nothing to lose.
+    checks: isDryRun
+      ? [{ name: 'the commands', unit: 'record', applied: rounds.filter(({ recorded }) => recorded).length }]
+      : countChecks(experiment, run, { isRequired: !isKeptState }),
+    models: rounds.length > 0 ? ['the disk in a power cut'] : [],
+    findings: [
+      ...accepted.map(({ cause, moment, reason }) => ({ cause, message: `after ${moment}, the application ${reason}` })),
+      ...(finding === undefined ? [] : [finding]),
+    ],
+    mistakes: end?.isMistake ? [end.reason] : [],
+    doubts: end === undefined ? doubts : [end.reason],
+    notes: describeCoverage(run),
+    cases: rounds.map((round) => ({
+      name: `${NOUNS[round.kind]}s${round.recorded ? ` with ${round.recorded.commits} commits` : ''}`,
+      finding: round === rounds.at(-1) ? finding : undefined,
+      skipped: round.tried === round.chosen && round.tried > 0 && end === undefined ? undefined : `see the verdict: ${describeRound(round)}`,
+    })),
+  };
+  return decideVerdict(evidence, experiment.accept);
+}
+
+function findingOf(finding: CrashFinding): LabFinding {
+  const { cause, moment, reason, state } = finding;
+  const damage = state.kind === 'crash' || state.kind === 'failed-sync' ? '' : ` with a ${NOUNS[state.kind]}`;
+  return { cause, message: `after ${moment}${damage}, the application ${reason}`, lines: describeFinding(finding) };
+}
+
+function countChecks({ client, expect }: ApplicationExperiment, { applied, rounds }: CrashStatesRun, { isRequired }: { isRequired: boolean }): CheckCount[] {
+  const given = { ...client, ...expect, recovery: expect.recoveryMs, outage: expect.outageMs };
+  const damaged = rounds.reduce((sum, { kind, tried }) => sum + (kind === 'crash' ? 0 : tried), 0);
+  return [
+    ...(['recovery', 'lostWrites', 'duplicates', 'reordered', 'probe', 'check'] as const)
+      .filter((name) => given[name] !== undefined)
+      .map((name) => ({ name, unit: 'state', applied: applied[name] ?? 0, isRequired })),
+    ...(damaged > 0 ? [{ name: 'no wrong answer after damage', unit: 'state', applied: damaged }] : []),
+    ...(['staleReads', 'outage'] as const)
+      .filter((name) => given[name] !== undefined)
+      .map((name) => ({ name, unit: 'state', applied: 0, whyNot: "it is for 'faults'" })),
+  ];
 }
 
 /** The rounds of one kind are counted together. */

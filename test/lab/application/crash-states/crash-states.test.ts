@@ -1,7 +1,7 @@
 /** The judge of crash states, against stores whose defects are known. */
 import test, { type ExecutionContext } from 'ava';
 import { playCrashStates } from '#src/lab/application/crash-states/crash-states.ts';
-import { reportCrashStates } from '#src/lab/application/crash-states/verdict.ts';
+import { judgeCrashStates } from '#src/lab/application/crash-states/verdict.ts';
 import { readApplicationExperiment } from '#src/lab/application/experiment.ts';
 import { type ModelStore, modelTestbed } from './model.ts';
 
@@ -20,7 +20,7 @@ async function play(t: ExecutionContext, model: ModelStore, fields = '', more = 
   const testbed = modelTestbed(t, model);
   const options = { seed: 1, signal: { aborted: false } };
   const run = await playCrashStates({ ...experiment, crashStates: experiment.crashStates! }, testbed, options);
-  return { run, starts: testbed.starts(), ...reportCrashStates(run) };
+  return { run, starts: testbed.starts(), verdict: judgeCrashStates(experiment, run) };
 }
 
 const ALL_DAMAGE = 'damage: [torn-sector, flipped-bit, failed-sync]';
@@ -139,14 +139,14 @@ const CASES: [title: string, model: ModelStore, fields: string, verdict: RegExp]
 
 for (const [title, model, fields, expected] of CASES)
   test(`the verdict on a store that ${title}`, async (t) => {
-    const { outcome, isMistake, reasons } = (await play(t, model, fields)).verdict;
-    t.regex(`${isMistake ? 'mistake' : outcome}: ${reasons.join('; ')}`, expected);
+    const { outcome, reasons } = (await play(t, model, fields)).verdict;
+    t.regex(`${outcome}: ${reasons.join('; ')}`, expected);
   });
 
 test('a finding is played twice, ends the run, and names the blocks in flight, the files and the logs', async (t) => {
-  const { run, starts, lines, cases } = await play(t, { syncsLate: true }, ALL_DAMAGE);
+  const { run, starts, verdict } = await play(t, { syncsLate: true }, ALL_DAMAGE);
   t.is(starts, 2 + run.rounds[0]!.tried + 1);
-  t.deepEqual(lines, [
+  t.deepEqual([...verdict.findings[0]!.lines!, ...verdict.notes], [
     'in flight: 1 block of (the device), of which 0 reached the disk',
     'since the last good state:',
     '  (the device) has other content',
@@ -157,12 +157,28 @@ test('a finding is played twice, ends the run, and names the blocks in flight, t
     'recorded with late commits: the first start and 3 writes, 5 flushes of data, 6 different states',
     'tried: 3 of 6 crash states',
   ]);
-  t.like(cases, [{ name: 'crash states with late commits', result: { tag: 'skipped' } }]);
+  t.like(verdict.cases, [{ name: 'crash states with late commits', finding: { cause: 'lost writes after a cut' } }]);
 });
 
 test('expect.lostWrites is what each state may lose', async (t) => {
   t.is((await play(t, { syncsLate: true }, '', 'expect: { lostWrites: 1 }')).verdict.outcome, 'passed');
 });
+
+test('after an accepted finding the other states are tried, and show the next', async (t) => {
+  const accept = 'accept: no recovery after a cut before the first acknowledged write';
+  t.like((await play(t, { installsInPlace: true }, '', accept)).verdict, { outcome: 'passed', reasons: ['no bad state but 1 accepted in all 6 crash states'] });
+  t.like((await play(t, { installsInPlace: true, syncsLate: true }, '', accept)).verdict, { outcome: 'failed', findings: [{ isAccepted: true }, { cause: 'lost writes after a cut' }] });
+});
+
+for (const [name, cause, change] of [
+  ['duplicates', 'duplicates', (all: number[]) => [...all, 1]],
+  ['reordered', 'reordered writes', (all: number[]) => all.toReversed()],
+] as const)
+  test(`expect.${name} holds for each state`, async (t) => {
+    const model: ModelStore = { print: (all, { start }) => (start >= LAST_STATE ? change(all) : all).join(' ') };
+    t.is((await play(t, model)).verdict.outcome, 'passed');
+    t.like((await play(t, model, '', `expect: { ${name}: 0 }`)).verdict.findings, [{ cause: `${cause} after a cut` }]);
+  });
 
 test('each mistake in crashStates is named with its field', (t) => {
   const { message } = t.throws(() => read('target: db, writes: 0, damage: [torn], comits: late'));

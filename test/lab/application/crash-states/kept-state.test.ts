@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { readKeptState, writeKeptState } from '#src/cli/lab/application/crash-states/kept-state.ts';
 import { playKeptState } from '#src/lab/application/crash-states/crash-states.ts';
-import { reportCrashStates } from '#src/lab/application/crash-states/verdict.ts';
+import { judgeCrashStates } from '#src/lab/application/crash-states/verdict.ts';
 import { readApplicationExperiment } from '#src/lab/application/experiment.ts';
 import { modelTestbed } from './model.ts';
 
@@ -24,7 +24,7 @@ test('a state that an earlier run has kept fails again', async (t) => {
   const experiment = readApplicationExperiment('db.yaml', FILE, () => []);
   const options = { seed: 1, signal: { aborted: false }, kept: readKeptState(FIXTURE, testbed.store) };
   const run = await playKeptState({ ...experiment, crashStates: experiment.crashStates! }, testbed, options);
-  t.deepEqual(reportCrashStates(run).verdict.reasons, [
+  t.deepEqual(judgeCrashStates(experiment, run).reasons, [
     'after the cut at flush 4 of 5, during the write of 2, the application has lost 1 of 1 acknowledged writes (1)',
   ]);
 });

@@ -13,17 +13,15 @@ import {
   playKeptState,
 } from '#src/lab/application/crash-states/crash-states.ts';
 import type { BlockStore } from '#src/lab/application/crash-states/record.ts';
-import type { CrashStatesRun, CrashTestbed } from '#src/lab/application/crash-states/testbed.ts';
-import { reportCrashStates } from '#src/lab/application/crash-states/verdict.ts';
+import { type CrashStatesRun, type CrashTestbed, createCrashStatesRun } from '#src/lab/application/crash-states/testbed.ts';
+import { judgeCrashStates } from '#src/lab/application/crash-states/verdict.ts';
 import type { ApplicationExperiment } from '#src/lab/application/experiment.ts';
-import {
-  applicationExitCodeOf,
-  formatReportedResult,
-  type ReportedResult,
-} from '#src/lab/application/reported-result.ts';
+import { verdictFieldsOf } from '#src/lab/application/result-json.ts';
 import { RUN_END_CODES } from '#src/lab/application/run-control.ts';
-import { KONTIKI_INVOCATION } from '../../../self.ts';
+import { formatVerdict } from '#src/lab/verdict/text.ts';
+import { type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
 import { type ParsedFlags, quoteShellWord, readTextFlag, UsageError } from '../../../usage.ts';
+import { refuseIdleFlags } from '../../idle-flags.ts';
 import type { VariantRunOptions } from '../one-run.ts';
 import { type ApplicationSetup, withApplicationTestbed } from '../testbed.ts';
 import { BlockFile } from './block-file.ts';
@@ -36,13 +34,12 @@ const PROGRESS_MS = 10_000;
 const KEEP_ALIVE_MS = 30_000;
 
 export interface CrashStatesRunOptions extends VariantRunOptions {
-  /** The experiment's file. */
-  path: string;
   /** A kept state to judge instead of recording, or ''. */
   keptFolder: string;
 }
 
-export interface CrashStatesResult extends ReportedResult {
+export interface CrashStatesResult {
+  verdict: LabVerdict;
   json: object;
 }
 
@@ -54,11 +51,8 @@ export function withKeptStateFlags(experiment: ApplicationExperiment, flags: Par
   if (folder === '') return experiment;
   if (experiment.crashStates === undefined)
     throw new UsageError("--state needs an experiment with the field 'crashStates'");
-  const other = ['dry-run', ...('hold' in flags.values ? ['json', 'junit', 'html'] : [])].find(
-    (name) => name in flags.values,
-  );
-  if (other !== undefined)
-    throw new UsageError(`--${other} does not go with --${other === 'dry-run' ? 'state' : 'hold'}; leave it out`);
+  refuseIdleFlags(flags, ['dry-run', 'seeds'], 'does not go with --state; leave it out');
+  if ('hold' in flags.values) refuseIdleFlags(flags, ['json', 'junit', 'html'], 'does not go with --hold; leave it out');
   const name = readKeptVariant(folder);
   const variants =
     'variant' in flags.values ? experiment.variants : experiment.variants.filter((one) => one.name === name);
@@ -74,7 +68,7 @@ export async function runCrashStates(
   setup: ApplicationSetup,
   options: CrashStatesRunOptions,
 ): Promise<CrashStatesResult> {
-  const { seed, isDryRun, keptFolder, progress } = options;
+  const { seed, isDryRun, keptFolder, evidence, progress } = options;
   const title = setup.experiment.faults.length > 0 ? `${options.title}, crash states` : options.title;
   const startedMs = performance.now();
   const store = new BlockFile();
@@ -90,14 +84,13 @@ export async function runCrashStates(
           ? playCrashStates(experiment, testbed, how)
           : playKeptState(experiment, testbed, { ...how, kept }),
     );
-    const report = reportCrashStates(run, { isDryRun });
-    const isKept = report.verdict.outcome === 'failed' && kept === undefined;
-    const lines = [
-      ...report.lines,
-      ...(isKept ? await keepFinding(run, { ...options, variant: setup.variant.name, store }) : []),
-    ];
-    const json = { variant: setup.variant.name, seed, ...report.verdict, lines, crashStates: run.rounds };
-    return { ...report, title, lines, json, tookMs: performance.now() - startedMs };
+    const judged = judgeCrashStates(setup.experiment, run, { isDryRun, isKeptState: kept !== undefined });
+    const variant = setup.variant.name;
+    const saved = judged.outcome === 'failed' && evidence !== undefined ? await keepFinding(run, { ...evidence, variant, store }) : { lines: [] };
+    const findings = judged.findings.map((one) => (one.isAccepted ? one : { ...one, ...saved, lines: [...one.lines!, ...saved.lines] }));
+    const verdict = { ...judged, title, findings, tookMs: performance.now() - startedMs };
+    const lines = [...findings.flatMap((one) => one.lines ?? []), ...verdict.notes];
+    return { verdict, json: { variant, seed, ...verdictFieldsOf(verdict), lines, crashStates: run.rounds } };
   } finally {
     store.close();
   }
@@ -127,9 +120,9 @@ export async function holdKeptState(given: {
       return playKeptState(withSpec, testbed, { seed: 1, signal, onProgress: throttled(console.error), kept, hold });
     });
     if (wasHeld && signal.aborted) return 0;
-    const result = { ...reportCrashStates(run), title: experiment.name, tookMs: 0 };
-    console.log(formatReportedResult(result));
-    return applicationExitCodeOf([result]);
+    const verdict = judgeCrashStates(experiment, run);
+    console.log(formatVerdict(verdict).join('\n'));
+    return OUTCOME_EXIT_CODES[verdict.outcome];
   } finally {
     store.close();
   }
@@ -140,9 +133,9 @@ async function inNewCluster(
   store: BlockStore,
   play: (experiment: CrashStatesExperiment, testbed: CrashTestbed, kubeconfig: string) => Promise<CrashStatesRun>,
 ): Promise<CrashStatesRun> {
-  const { client, expect, crashStates } = setup.experiment;
+  const { crashStates } = setup.experiment;
   assert(crashStates !== undefined, 'invariant: the experiment asks for crash states');
-  const experiment = { client, expect, crashStates };
+  const experiment = { ...setup.experiment, crashStates };
   const { variant, signal } = setup;
   let played: CrashStatesRun | undefined;
   try {
@@ -163,7 +156,7 @@ async function inNewCluster(
     // The verdict stands if only the removal of the cluster has failed.
     if (played !== undefined) console.error(`! ${reason}`);
     return (
-      played ?? { rounds: [], unconfirmed: [], end: { reason, isMistake: isFault(error, RUN_END_CODES.experiment) } }
+      played ?? { ...createCrashStatesRun(), end: { reason, isMistake: isFault(error, RUN_END_CODES.experiment) } }
     );
   }
 }
@@ -192,17 +185,16 @@ function describeHeldPods(pods: readonly string[], kubeconfig: string): string {
 /** Returns the lines that say what was kept. The verdict does not depend on it. */
 async function keepFinding(
   { finding, target }: CrashStatesRun,
-  { path, folder, variant, store }: { path: string; folder: string; variant: string; store: BlockStore },
-): Promise<string[]> {
+  { folder, saveFinding, variant, store }: NonNullable<VariantRunOptions['evidence']> & { variant: string; store: BlockStore },
+): Promise<{ lines: string[]; again?: string }> {
   assert(finding !== undefined && target !== undefined, 'invariant: a failed run has a finding');
-  const { state, moment } = finding;
+  const { state, moment, cause } = finding;
   try {
     await writeKeptState(folder, { ...state, moment, claims: target.claims, variant }, store);
+    const again = await saveFinding(cause);
+    const images = target.claims.map((claim) => join(folder, `${claim}.img`));
+    return { again, lines: [`kept: ${images.join(', ')}`, `start the Pod on it: ${again} --hold`] };
   } catch (error) {
-    return [`the state could not be kept: ${errorMessageOf(error)}; choose another folder with --findings`];
+    return { lines: [`the state could not be kept: ${errorMessageOf(error)}; choose another folder with --findings`] };
   }
-  return [
-    `kept: ${target.claims.map((claim) => join(folder, `${claim}.img`)).join(', ')}`,
-    `start the Pod on it: ${KONTIKI_INVOCATION} lab run ${quoteShellWord(path)} --state ${quoteShellWord(folder)} --hold`,
-  ];
 }

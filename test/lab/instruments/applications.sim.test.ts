@@ -1,0 +1,115 @@
+/** Each field of an application's file, played on both engines against a model of a store. It must act, or be refused. */
+import test, { type ExecutionContext } from 'ava';
+import { POD_FAULT_KINDS } from '#src/base/pod-faults.ts';
+import { playCrashStates } from '#src/lab/application/crash-states/crash-states.ts';
+import { judgeCrashStates } from '#src/lab/application/crash-states/verdict.ts';
+import { playModel, readModelExperiment } from '#test/support/application-model.ts';
+import { modelTestbed } from '../application/crash-states/model.ts';
+
+type File = Record<string, unknown>;
+const COMMON = { application: { install: 'x' }, client: { write: 'x $N', read: 'x' } };
+const ENGINES = {
+  faults: { ...COMMON, faults: { power: 'app=many' } },
+  crashStates: { ...COMMON, crashStates: { target: 'app=db', writes: 2 } },
+};
+type Engine = keyof typeof ENGINES;
+
+interface Row {
+  value: unknown;
+  /** Fields that replace those of the engine's file, in the trial and in its control. */
+  given?: File;
+  /** What is wrong with the store. */
+  defect?: 'loses' | 'never returns';
+  isRefusedByCrashStates?: true;
+}
+
+const ISOLATE = { faults: { isolate: 'app=db', for: '1s' } };
+const FORMER = { faults: { kind: 'kill', target: 'app=db' } };
+const ROWS: Record<string, Row> = {
+  name: { value: 'other' },
+  order: { value: 'listed', given: { faults: ['kill', 'power'].map((kind) => ({ [kind]: 'app=db', times: 2 })) }, isRefusedByCrashStates: true },
+  accept: { value: 'lost writes *', defect: 'loses' },
+  'variants.name': { value: 'lazy', defect: 'loses' },
+  'client.count': { value: 2, isRefusedByCrashStates: true },
+  'client.model': { value: 'register', isRefusedByCrashStates: true },
+  'client.probe': { value: 'x' },
+  'client.check': { value: 'x' },
+  'client.timeout': { value: '1s' },
+  'expect.lostWrites': { value: 9, defect: 'loses' },
+  'expect.staleReads': { value: 0, isRefusedByCrashStates: true },
+  'expect.duplicates': { value: 0 },
+  'expect.reordered': { value: 0 },
+  'expect.outage': { value: '100ms', isRefusedByCrashStates: true },
+  'expect.recovery': { value: '1s', defect: 'never returns' },
+  ...Object.fromEntries(POD_FAULT_KINDS.map((kind) => [`faults.${kind}`, { value: 'pod/db-1', given: { faults: { [kind]: 'app=db' } } }])),
+  'faults.kind': { value: 'power', given: FORMER },
+  'faults.target': { value: 'pod/db-1', given: FORMER },
+  'faults.namespace': { value: 'other' },
+  'faults.for': { value: '2s', given: ISOLATE },
+  'faults.by': { value: '2s', given: { faults: { 'slow-link': 'app=db' } } },
+  'faults.from': { value: 'pod/db-1', given: ISOLATE },
+  'faults.direction': { value: 'in', given: ISOLATE },
+  'faults.pods': { value: 'one' },
+  'faults.times': { value: 2 },
+  'faults.after': { value: '5s' },
+  'faults.seed': { value: 7 },
+  'faults.meanwhile': { value: { kill: 'same' } },
+  'faults.inRecovery': { value: { kill: 'same' } },
+  'crashStates.target': { value: 'app=none' },
+  'crashStates.namespace': { value: 'other', given: { crashStates: { target: 'app=none' } } },
+  'crashStates.writes': { value: 3 },
+  'crashStates.commits': { value: 'late' },
+  'crashStates.states': { value: 2 },
+  'crashStates.damage': { value: 'torn-sector' },
+};
+
+/** No engine reads these, but the command and the real testbed that both share. The tests in test/e2e play them. */
+const OF_THE_TESTBED = 'question application.apply application.install application.nodes client.image client.write client.read crashStates.container values variants.values';
+
+test('the table has a row for every field', (t) => {
+  const knownIn = (file: File): string[] =>
+    /known are (.*)/.exec(t.throws(() => readModelExperiment(JSON.stringify(file))).message)?.[1]!.split(', ') ?? [];
+  const names = knownIn({ unknown: 1 }).flatMap((name) => {
+    const parts = knownIn({ [name]: { unknown: 1 } });
+    return parts.length === 0 ? name : parts.map((part) => `${name}.${part}`);
+  });
+  t.deepEqual(names.filter((name) => !(name in ROWS)), OF_THE_TESTBED.split(' '));
+});
+
+/** Returns what the run has asked of its cluster, and its verdict. */
+async function play(t: ExecutionContext, file: File, defect: Row['defect']): Promise<string> {
+  const calls: unknown[] = [];
+  const experiment = readModelExperiment(JSON.stringify(file));
+  const { crashStates } = experiment;
+  if (crashStates === undefined) {
+    const { verdict } = await playModel(
+      { onCall: (call) => calls.push(call), hit: (stored) => void (defect === 'loses' && stored.shift()), downMs: defect === 'never returns' ? 1e9 : 1000 },
+      JSON.stringify(file),
+    );
+    return JSON.stringify([calls, verdict]);
+  }
+  const testbed = modelTestbed(t, defect === undefined ? {} : defect === 'loses' ? { syncsLate: true } : { installsInPlace: true });
+  const run: typeof testbed.run = (...call) => {
+    calls.push(call);
+    return testbed.run(...call);
+  };
+  const played = await playCrashStates({ ...experiment, crashStates }, { ...testbed, run }, { seed: 1, signal: { aborted: false } });
+  return JSON.stringify([calls, judgeCrashStates(experiment, played)]);
+}
+
+for (const engine of Object.keys(ENGINES) as Engine[])
+  for (const [name, { value, given, defect, isRefusedByCrashStates }] of Object.entries(ROWS)) {
+    const [field = '', part] = name.split('.');
+    if (field in ENGINES && field !== engine) continue;
+    const isRefused = engine === 'crashStates' && isRefusedByCrashStates;
+    const control: File = { ...ENGINES[engine], ...(!isRefused && given) };
+    const trial = { ...control, [field]: part === undefined ? value : { ...(control[field] as File), [part]: value } };
+    test.serial(`${engine}: ${name} ${isRefused ? 'is refused' : 'acts'}`, async (t) => {
+      if (isRefused) await t.throwsAsync(play(t, trial, defect), { code: 'LAB_FILE', message: /no effect on crash states|not a register/ });
+      else {
+        const without = await play(t, control, defect);
+        t.true(without === (await play(t, control, defect)), 'the control repeats');
+        t.true(without !== (await play(t, trial, defect)));
+      }
+    });
+  }
