@@ -97,6 +97,7 @@ const MOVES: readonly (readonly [present: string, former: string])[] = [
   ['src/search/visits/', 'src/lab/sim/visits/'],
   ['src/search/', 'src/lab/sim/search/'],
   ['src/lab/exhaustive/trace.ts', 'src/lab/sim/search/actors/trace.ts'],
+  ['src/lab/simulated/safety.ts', 'src/cli/lab/safety.ts'],
   ['src/lab/simulated/', 'src/lab/sim/lab/'],
   ['src/lab/controllers/simulated/', 'src/lab/sim/controllers/'],
   ['src/node/network/firewall-probe.ts', 'src/node/health/firewall-probe.ts'],

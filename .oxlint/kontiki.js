@@ -147,6 +147,8 @@ const MAY_IMPORT = {
   'lab/controllers': ['base', 'api', 'sim', 'lab', 'pkg:yaml'],
   // The API server and the controllers, without nodes around them.
   'lab/controllers/simulated': ['base', 'api', 'consensus', 'client', 'actors', 'server', 'sim', 'search', 'lab'],
+  // Measurements on real nodes, which are given to it.
+  'lab/local': ['base', 'consensus', 'sim', 'lab', 'cluster/voters.ts'],
   // Measurements on simulated replicas, whole nodes and sites.
   'lab/simulated': [
     'base',

@@ -5,19 +5,13 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
+import { unrefClock } from '#src/drivers/clock.ts';
 import { failedRunOutcome, isAcceptedFailure, outcomeOfThrownError } from '#src/lab/failed-runs.ts';
-import { measureFaults } from '#src/lab/fault-measures.ts';
-import { deriveLeadershipHistory, type RoleLogRecord } from '#src/lab/leadership-history.ts';
-import { desiredVoterCount } from '#src/cluster/voters.ts';
+import type { RoleLogRecord } from '#src/lab/leadership-history.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
-import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
-import { DeploymentClient } from '#src/lab/simulated/deployment.ts';
-import { FaultInjector } from '#src/sim/fault-injector.ts';
-import { WaterfallMeter, withWaterfalls } from '#src/lab/simulated/waterfall-meter.ts';
+import { type LocalRunPorts, playLocalRun } from '#src/lab/local/run.ts';
 import { sharedStepClockMs } from '#src/host/step-file.ts';
-import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';
 import { FITTED_WORK_COSTS } from '#src/sim/work-costs.ts';
 import { LocalLoad } from './local-load.ts';
 import { measureLocalWaterfalls } from './local-waterfall.ts';
@@ -30,23 +24,18 @@ import {
   type ExperimentWorld,
   type LabVariant,
 } from '#src/lab/experiment.ts';
-import { formatViolationReasons, runEndingForViolations } from '#src/lab/simulated/load.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { LocalLabCluster, LOCALLY_INJECTABLE_FAULTS } from './local-cluster.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import { readLocalTopology, nodeApiUrl } from '../local/layout.ts';
 import { UsageError } from '../usage.ts';
 import { readAdminCredentials } from '../local/admin.ts';
-import { DEFAULT_REPLICA_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { KUBERNETES_DEFAULT_TIMINGS, parseNodeTimingSettings } from '#src/node/settings/times.ts';
 import { recordHistory } from './history.ts';
-import { buildRunTimeline, withTimelineOfFirstSeed } from '#src/lab/run-timeline.ts';
+import { withTimelineOfFirstSeed } from '#src/lab/run-timeline.ts';
 
 const DAY_MS = 24 * 3_600_000;
-const PODS_READY_MS = 120_000;
-/** A node rounds its timeouts to ticks of this length. */
-const TICK_MS = DEFAULT_REPLICA_SETTINGS.tickMs;
 
 /** Refuses options that have no effect on real processes. */
 export function requireLocalTargetSupport(experiment: Experiment): void {
@@ -169,7 +158,7 @@ record(started);
       }
       if (cluster === undefined) continue;
       note(`${variant.name}: seed ${seed}`);
-      const outcome = await playOnce(cluster, run, history).catch((error: unknown) => outcomeOfThrownError(run, error));
+      const outcome = await playLocalRun(run, portsOf(cluster, run, history)).catch((error: unknown) => outcomeOfThrownError(run, error));
       const broken = brokenRuleIn(cluster);
       const lapse = cluster.faultLapse();
       if (broken !== undefined) record(failedRunOutcome(run, 'broken-rule', broken));
@@ -228,20 +217,6 @@ function configOf({ tier }: ExperimentWorld, { settings }: LabVariant): object {
     : {};
 }
 
-/** Creates the Deployment, and returns its client once the Pods are available; undefined if they are not in time. */
-async function deploy(api: ExperimentApi, world: ExperimentWorld): Promise<DeploymentClient | undefined> {
-  const deployment = new DeploymentClient(api, world);
-  let isLate = false;
-  const limit = setTimeout(() => {
-    isLate = true;
-    deployment.stop();
-  }, PODS_READY_MS);
-  deployment.follow();
-  await deployment.settled(await deployment.create());
-  clearTimeout(limit);
-  return isLate ? undefined : deployment;
-}
-
 const recordHistoryOf = ({ layout, shape }: LocalLabCluster, { world, seed }: ExperimentRun) =>
   recordHistory({
     nodes: shape.nodes.map((node) => ({ name: node.name, url: nodeApiUrl(node) })),
@@ -250,98 +225,22 @@ const recordHistoryOf = ({ layout, shape }: LocalLabCluster, { world, seed }: Ex
     readsStale: world.load.reads === 'local',
   });
 
-async function playOnce(
-  cluster: LocalLabCluster,
-  run: ExperimentRun,
-  history: string | undefined,
-): Promise<ExperimentRunOutcome> {
-  const { world, variant, seed } = run;
-  if (world.leader !== undefined) await cluster.handOverTo(world.leader);
-  const clients = new LocalLoad(cluster.layout, cluster.shape, run);
-  const { load } = clients;
-  const waterfall = world.pods.waterfall && new WaterfallMeter(sharedStepClockMs);
-  const deployment =
-    world.tier === 'nodes' ? await deploy(waterfall?.api(clients.api) ?? clients.api, world) : undefined;
-  if (world.tier === 'nodes' && deployment === undefined)
-    return failedRunOutcome(run,
-      'not-started',
-      `the Pods were not available within ${PODS_READY_MS / 1000} s`,
-    );
-  await sleep(world.warmupMs);
-  const recorder = history === undefined ? undefined : await recordHistoryOf(cluster, run);
-  const startedMs = Date.now();
-  const usedBefore = processorTimes();
-  const workedBefore = cluster.mainThreadTimesMs();
-  const faults = new FaultInjector<TimedFault>(cluster.faultTarget());
-  faults.start(generateTimedFaults(world, seed));
-  waterfall?.begin();
-  const changes = deployment?.play(`${seed}-${startedMs}`);
-  const [longestElectionMs] = await Promise.all([clients.watchElectionTimeouts(world.durationMs), load.play(seed)]);
-  deployment?.stop();
-  const workedMs = [...cluster.mainThreadTimesMs()].map(([pid, ms]) => ms - (workedBefore.get(pid) ?? 0));
-  const endMs = Date.now();
-  const busy = busyPart(usedBefore, processorTimes());
-  faults.heal();
-  await cluster.settleFaults();
-  const injected = measureFaults(faults, startedMs);
-  await changes;
-  const checks = {};
-  const violations = await clients.judge(checks);
-  const requests = load.log.measures();
-  const ways = waterfall && (await measureLocalWaterfalls(cluster, waterfall, variant));
-  const pods = deployment && withWaterfalls(deployment.measures(), ways);
-  if (history !== undefined)
-    await recorder?.finish(join(history, `${variant.name.replaceAll(/[^\w=.-]+/g, '-')}-${seed}.jsonl`));
-  const electionMs = Number(variant.settings['electionMs'] ?? configuredElectionMs(cluster));
-  const { leaders, failovers, unseatings, gaps, elections } = deriveLeadershipHistory({
-    notes: readRoleChanges(cluster, startedMs),
-    writes: clients.writes,
-    faults: faults.played.map(({ atMs, nodes }) => ({ atMs, members: [...nodes] })),
-    fromMs: startedMs,
-    toMs: endMs,
-  });
-  const led = leaders.map(([member, atMs]): [string, number] => [member, atMs - startedMs]);
-  const voters = desiredVoterCount(world.members);
-  const since = ([fromMs, toMs]: [number, number]): [number, number] => [fromMs - startedMs, toMs - startedMs];
-  const lengthOf = ([fromMs, toMs]: [number, number]): number => toMs - fromMs;
+function portsOf(cluster: LocalLabCluster, run: ExperimentRun, history: string | undefined): LocalRunPorts {
+  const { variant, seed } = run;
   return {
-    variant: variant.name,
-    seed,
-    ending: runEndingForViolations(violations) ?? 'measured',
-    why: formatViolationReasons(violations),
-checks,
-    ...pods,
-    ...requests,
-    values: {
-      ...pods?.values,
-      leaderlessMs: gaps.map(lengthOf).reduce((sum, ms) => sum + ms, 0),
-      failovers: failovers.length,
-      unseatings: unseatings.length,
-      elections,
-      ...requests.values,
-      ...(load.log.writes > 0 && workedMs.length > 0 && { workPerWriteMs: Math.max(...workedMs) / load.log.writes }),
-...injected.values,
-      busy,
+    cluster,
+    clients: new LocalLoad(cluster.layout, cluster.shape, run),
+    clock: { ...unrefClock, wallMs: () => Date.now() },
+    stepClockMs: sharedStepClockMs,
+    processorTimes,
+    configuredElectionMs: () => configuredElectionMs(cluster),
+    readRoleChanges: (sinceMs) => readRoleChanges(cluster, sinceMs),
+    measureWaterfalls: (meter) => measureLocalWaterfalls(cluster, meter, variant),
+    async recordHistory() {
+      if (history === undefined) return undefined;
+      const recorder = await recordHistoryOf(cluster, run);
+      return () => recorder.finish(join(history, `${variant.name.replaceAll(/[^\w=.-]+/g, '-')}-${seed}.jsonl`));
     },
-actedFaults: injected.actedFaults,
-    adaptations: {
-...injected.adaptations,
-      ...(longestElectionMs > electionMs + TICK_MS && { electionMs: [electionMs, longestElectionMs] }),
-      ...(voters < world.members && !('voters' in variant.settings) && { voters }),
-    },
-    samples: {
-      ...pods?.samples,
-      failoverMs: failovers.map(lengthOf),
-      unseatedMs: unseatings.map(lengthOf),
-      ...requests.samples,
-    },
-    // In the tier `nodes`, gaps are times in which Pods were missing, which is not observed on real nodes.
-    gaps: world.tier === 'nodes' ? [] : gaps.map(since),
-    leaders: led,
-    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: injected.timeline, leaders: led }),
-    virtualMs: endMs - startedMs,
-    worldHash: '',
-    traceHash: '',
   };
 }
 
@@ -359,10 +258,6 @@ function processorTimes(): { idle: number; all: number } {
     all: times.reduce((sum, one) => sum + one.idle + one.irq + one.nice + one.sys + one.user, 0),
   };
 }
-
-/** Returns the machine's CPU utilization in percent. Measurements from a busy machine are unreliable. */
-const busyPart = (before: { idle: number; all: number }, after: { idle: number; all: number }): number =>
-  Math.round(100 * (1 - (after.idle - before.idle) / Math.max(1, after.all - before.all)));
 
 /**
  * Extracts the message about a failed Raft rule from log text. A node exits when a rule fails

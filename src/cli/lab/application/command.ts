@@ -10,6 +10,7 @@ import { APPLICATION_FAULT_TIMES_MAX } from '#src/lab/application/fault-entries.
 import { renderApplicationSections } from '#src/lab/application/report.ts';
 import { applicationResultAsJson } from '#src/lab/application/result-json.ts';
 import { type ApplicationResult, SEED_NOTE, explainedVerdictOf } from '#src/lab/application/text.ts';
+import type { VariantRunOptions } from '#src/lab/application/variant-run.ts';
 import { judgeReplayedRun } from '#src/lab/application/verdict.ts';
 import { KONTIKI_INVOCATION } from '../../self.ts';
 import { type ParsedFlags, quoteShellWord, readChoiceFlag, readIntegerFlag, readTextFlag } from '../../usage.ts';
@@ -19,7 +20,7 @@ import { findingFileNameOf, replayCommandOf, type SavedRunFinding, writeRunFindi
 import { VerdictWriter } from '../verdict-writer.ts';
 import { holdKeptState, runCrashStates, withKeptStateFlags } from './crash-states/crash-states.ts';
 import { APPLICATION_RUN_FLAGS } from './flags.ts';
-import { playAndJudgeVariant, type VariantRunOptions } from './one-run.ts';
+import { playAndJudgeVariant } from './one-run.ts';
 
 /** Faults: UsageError, LAB_FILE. */
 export function loadApplicationExperiment(path: string): ApplicationExperiment {

@@ -1,33 +1,31 @@
 /**
  * Tests an experiment variant with the simulator's random faults, and finds the smallest test case in which it fails.
  */
-import { loadRaftRules } from '#src/host/rules-module.ts';
 import { type ExperimentRun, type ExperimentRunOutcome, replicaSettingsOfVariant } from '#src/lab/experiment.ts';
 import type { ShrunkFailingRun } from '#src/lab/results.ts';
 import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { type ConsensusSimCase, type ConsensusSimResult, randomConsensusSimCase } from '#src/sim/consensus/run.ts';
 import { shrinkConsensusCase } from '#src/sim/consensus/shrink.ts';
-import { formatViolationReasons, runEndingForViolations } from '#src/lab/simulated/load.ts';
-import { runConsensusCase } from '../sim/consensus.ts';
-import { runAsyncSimulation } from '../sim/event-loop.ts';
+import { formatViolationReasons, runEndingForViolations } from './load.ts';
+import type { SimulatedRunPorts } from './ports.ts';
 
 const SHRINK_RUNS_MAX = 120;
 /** The real-time limit for shrinking a failing simulator test case. */
 export const FAILURE_SHRINK_MS_MAX = 60_000;
 
-export async function runWithRandomFaults(run: ExperimentRun): Promise<ExperimentRunOutcome> {
-  if (run.hunt?.tier === 'nodes') return huntNodes(run);
-  const result = await runConsensusCase(caseOf(run));
+export async function runWithRandomFaults(ports: SimulatedRunPorts, run: ExperimentRun): Promise<ExperimentRunOutcome> {
+  if (run.hunt?.tier === 'nodes') return huntNodes(ports, run);
+  const result = await ports.runConsensusCase(caseOf(run));
   return outcomeOf(run, { ...result, counts: { ...result.counts } });
 }
 
-async function huntNodes(run: ExperimentRun): Promise<ExperimentRunOutcome> {
+async function huntNodes(ports: SimulatedRunPorts, run: ExperimentRun): Promise<ExperimentRunOutcome> {
   const { seed, variant, hunt } = run;
   // Imported on demand, as in `kontiki sim`.
   const { runSimulation } = await import('#src/sim/run.ts');
-  const own = { rules: await loadRaftRules(variant.rules), replica: replicaSettingsOfVariant(variant.settings) };
+  const own = { rules: await ports.loadRaftRules(variant.rules), replica: replicaSettingsOfVariant(variant.settings) };
   const mutations = variant.mutations as ReplicaPlantedBug[];
-  const result = await runAsyncSimulation((settle) =>
+  const result = await ports.runAsyncSimulation((settle) =>
     runSimulation({ seed, profile: hunt?.profile ?? 'flaky', mutations, variant: own, settle }),
   );
   const { events, acknowledged, unknown, leaderChanges } = result;
@@ -61,14 +59,14 @@ models: found.models,
  * Shrinks a failing run with random faults to the smallest test case that still fails. Returns undefined if the
  * recorded run does not fail again.
  */
-export async function shrinkRandomFaultRun(run: ExperimentRun): Promise<ShrunkFailingRun | undefined> {
-  const untilMs = performance.now() + FAILURE_SHRINK_MS_MAX;
-  const failed = await runConsensusCase(caseOf(run));
+export async function shrinkRandomFaultRun(ports: SimulatedRunPorts, run: ExperimentRun): Promise<ShrunkFailingRun | undefined> {
+  const untilMs = ports.nowMs() + FAILURE_SHRINK_MS_MAX;
+  const failed = await ports.runConsensusCase(caseOf(run));
   const found = await shrinkConsensusCase({
     failed,
     // After the time limit, every smaller test case is treated as passing, which ends the shrinking.
     run: (smaller) =>
-      performance.now() < untilMs ? runConsensusCase(smaller) : Promise.resolve({ ...failed, violations: [] }),
+      ports.nowMs() < untilMs ? ports.runConsensusCase(smaller) : Promise.resolve({ ...failed, violations: [] }),
     runsMax: SHRINK_RUNS_MAX,
   });
   if (found === undefined) return undefined;

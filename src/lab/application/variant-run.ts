@@ -1,0 +1,121 @@
+/** Plays and judges one variant with one seed. After a failure it saves the evidence, and may shrink the schedule. */
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import type { ApplicationExperiment, ApplicationVariant } from './experiment.ts';
+import { withOverlappingFaults } from './fault-entries.ts';
+import { counted } from './findings.ts';
+import { applicationResultAsJson } from './result-json.ts';
+import { RUN_END_CODES } from './run-control.ts';
+import { type ApplicationRunOptions, playApplication } from './run.ts';
+import { formatScheduleAsYaml, scheduleApplicationFaults, type ScheduledFault } from './schedule.ts';
+import { formatShrunkSchedule, shrinkApplicationSchedule } from './shrink.ts';
+import { type ApplicationRun, unplayedApplicationRun, type ApplicationTestbed } from './testbed.ts';
+import { type ApplicationResult, formatFaultProgress } from './text.ts';
+import { judgeApplicationRun } from './verdict.ts';
+
+export interface VariantRunPorts {
+  nowMs(): number;
+  warn(line: string): void;
+  /** Runs `work` in a new cluster that has the application, and removes that. */
+  withTestbed(onWait: ApplicationRunOptions['onWait'], work: (testbed: ApplicationTestbed, save: SaveEvidence) => Promise<ApplicationRun>): Promise<ApplicationRun>;
+}
+
+/** Returns the lines that say what was saved. */
+type SaveEvidence = (of: { run: ApplicationRun; history: object; folder: string }) => Promise<string[]>;
+
+export interface VariantRunOptions {
+  title: string;
+  seed: number;
+  isDryRun: boolean;
+  /** How often each smaller schedule is tried; 0 for no shrinking. */
+  shrinkRuns: number;
+  /** Where the evidence of a failure goes; undefined in a replay, which leaves that of the first run as it is. */
+  evidence: { folder: string; saveFinding: (cause: string) => Promise<string> } | undefined;
+  progress: (line: string) => void;
+}
+
+export async function playApplicationVariant(
+  setup: { experiment: ApplicationExperiment; variant: ApplicationVariant; signal: AbortSignal; ports: VariantRunPorts },
+  options: VariantRunOptions,
+): Promise<ApplicationResult> {
+  const { experiment, variant, signal, ports } = setup;
+  const { title, seed, isDryRun, shrinkRuns, evidence, progress } = options;
+  const startedMs = ports.nowMs();
+  const schedule = scheduleApplicationFaults(experiment, seed);
+  const afterwards: string[] = [];
+  let again: string | undefined;
+  const show = (line: string): void => progress(`  ${line}`);
+  progress(`${title}: starting a cluster`);
+  const run = await playInNewCluster(
+    setup,
+    {
+      schedule: isDryRun ? [] : schedule,
+      signal,
+      onWait: show,
+      onFault: (soFar) => show(formatFaultProgress(experiment, soFar)),
+    },
+    async (played, save) => {
+      const verdict = judgeApplicationRun(experiment, played, { isDryRun });
+      if (verdict.outcome !== 'failed' || evidence === undefined) return;
+      const history = applicationResultAsJson(experiment, {
+        variant: variant.name,
+        seed,
+        run: played,
+        verdict,
+        afterwards,
+      });
+      const { folder, saveFinding } = evidence;
+      try {
+        again = await saveFinding(verdict.findings.find(({ isAccepted }) => !isAccepted)!.cause);
+        afterwards.push(...(await save({ run: played, history, folder })));
+      } catch (error) {
+        afterwards.push(`not all could be saved in ${folder}: ${errorMessageOf(error)}`);
+      }
+    },
+  );
+  const verdict = judgeApplicationRun(experiment, run, { isDryRun });
+  const tookMs = ports.nowMs() - startedMs;
+  if (isDryRun && verdict.outcome === 'passed')
+    afterwards.push('a run would play:', ...formatScheduleAsYaml(schedule).map((line) => `  ${line}`));
+  if (verdict.outcome === 'failed' && shrinkRuns > 0 && run.faults.length > 0) {
+    show(`${verdict.reasons[0]}; shrinking the schedule`);
+    const play = async (smaller: readonly ScheduledFault[]): Promise<ApplicationRun> => {
+      const tried = await playInNewCluster(setup, { schedule: smaller, signal });
+      const { outcome, reasons } = judgeApplicationRun(experiment, tried);
+      const how = outcome === 'failed' || tried.end !== undefined ? reasons[0] : 'no failure';
+      show(`tried ${counted(withOverlappingFaults(smaller).length, 'fault')}: ${how}`);
+      return tried;
+    };
+    const shrunk = await shrinkApplicationSchedule(experiment, { schedule, run }, { runs: shrinkRuns, play, signal });
+    afterwards.push(...formatShrunkSchedule(shrunk));
+  }
+  return { title, variant: variant.name, seed, run, verdict, tookMs, afterwards, again };
+}
+
+/** A cluster or an application that cannot be set up gives a run that is not judged. */
+async function playInNewCluster(
+  { experiment, ports }: { experiment: ApplicationExperiment; ports: VariantRunPorts },
+  options: ApplicationRunOptions,
+  beforeRemoval?: (run: ApplicationRun, save: SaveEvidence) => Promise<void>,
+): Promise<ApplicationRun> {
+  let played: ApplicationRun | undefined;
+  try {
+    return await ports.withTestbed(options.onWait, async (testbed, save) => {
+      played = await playApplication(experiment, testbed, options);
+      await beforeRemoval?.(played, save);
+      return played;
+    });
+  } catch (error) {
+    const reason = errorMessageOf(error);
+    if (played === undefined) {
+      const run = unplayedApplicationRun({
+        outcome: isFault(error, RUN_END_CODES.experiment) ? 'mistake' : 'not-judged',
+        reason,
+      });
+      return isFault(error, RUN_END_CODES.instrument) ? { ...run, instrumentFailure: reason } : run;
+    }
+    // The verdict stands if only the removal of the cluster has failed.
+    ports.warn(`! ${reason}`);
+    return played;
+  }
+}
+

@@ -1,0 +1,20 @@
+/** What simulated runs need from the process that plays them: the user's modules and files, and the event loop. */
+import type { KubeObject } from '#src/api/object.ts';
+import type { RaftRules } from '#src/consensus/raft/raft.ts';
+import type { ConsensusSimCase, ConsensusSimResult } from '#src/sim/consensus/run.ts';
+import type { ConsensusCoreChoice, CoreMaker } from '#src/sim/cores/core.ts';
+import type { ConsensusCoreTiming } from '#src/sim/cores/kontiki.ts';
+import type { SimHost } from '#src/sim/engine.ts';
+
+export interface SimulatedRunPorts {
+  loadRaftRules(path: string | undefined): Promise<Partial<RaftRules> | undefined>;
+  loadFreshModuleExport(path: string | undefined): Promise<unknown>;
+  loadConsensusCore(choice: ConsensusCoreChoice | undefined, options: { pace: ConsensusCoreTiming; rules: Partial<RaftRules> | undefined }): Promise<CoreMaker | undefined>;
+  readFederationCrds(): Promise<readonly KubeObject[]>;
+  readText(path: string): Promise<string>;
+  createSimHost(): SimHost & { close(): void };
+  runAsyncSimulation<T>(play: (settle: () => Promise<void>) => Promise<T>): Promise<T>;
+  runConsensusCase(run: ConsensusSimCase): Promise<ConsensusSimResult>;
+  /** Real time, which bounds the shrinking. */
+  nowMs(): number;
+}
