@@ -101,6 +101,7 @@ const MOVES: readonly (readonly [present: string, former: string])[] = [
   ...['manifests', 'discovery', 'pretended-nodes', 'observed'].map(
     (name) => [`src/lab/story/${name}.ts`, `src/lab/controllers/${name}.ts`] as const,
   ),
+  ['src/lab/simulated/safety.ts', 'src/cli/lab/safety.ts'],
   ['src/lab/simulated/', 'src/lab/sim/lab/'],
   ['src/lab/controllers/simulated/', 'src/lab/sim/controllers/'],
   ['src/node/network/firewall-probe.ts', 'src/node/health/firewall-probe.ts'],
@@ -177,6 +178,7 @@ export const DELETED_MODULES: readonly string[] = [
   'src/api/validation/workloads.ts',
   'src/cli/examples.ts',
   'src/dashboard/object-problems.ts',
+  'src/lab/application/reported-result.ts',
   'src/lab/sim/volumes/histories.ts',
   'src/lab/sim/volumes/operated.ts',
   'src/lab/sim/volumes/operator.ts',

@@ -149,6 +149,8 @@ const MAY_IMPORT = {
   'lab/story': ['base', 'api', 'actors', 'sim', 'search', 'lab'],
   // The API server and the controllers, without nodes around them.
   'lab/controllers/simulated': ['base', 'api', 'consensus', 'client', 'actors', 'server', 'sim', 'search', 'lab'],
+  // Measurements on real nodes, which are given to it.
+  'lab/local': ['base', 'consensus', 'sim', 'lab', 'cluster/voters.ts'],
   // Measurements on simulated replicas, whole nodes and sites.
   'lab/simulated': [
     'base',

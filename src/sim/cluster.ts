@@ -274,10 +274,11 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
 
   start(name: string): void {
     const node = this.node(name);
-    if (node.process || node.abandoned) return;
+    if (node.process || node.abandoned || this.keptDown.has(name)) return;
     node.incarnations += 1;
     const process = this.#spawn(node);
     node.process = process;
+    this.onSpawn?.(name);
     this.trace.text(`start ${name}`);
     process.node.start().then(
       () => {
@@ -317,6 +318,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
       prober: createSimProber(engine, clock),
       ...(this.#options.policies === undefined ? {} : { policies: this.#options.policies }),
     };
+    for (const port of Object.keys(ports)) this.models.add(port);
     const companions = this.#options.companionsOf?.(name, { ...ports, clock });
     /** A directory loses its unsynced writes only when a new process opens it. */
     const openedDirectories = new Set<string>();

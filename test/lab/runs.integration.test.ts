@@ -13,7 +13,7 @@ import { runCampaignOnWorkers } from '#src/cli/lab/workers.ts';
 import { ExperimentCampaign } from '#src/lab/campaign.ts';
 import type { ExperimentRun, ExperimentRunOutcome, LabVariant } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
-import { experimentVerdictLines } from '#src/lab/text.ts';
+import { experimentWarnings } from '#src/lab/text.ts';
 import type { RunTrace } from '#src/lab/trace.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import type { TimedPeerMessage } from '#src/sim/consensus/network.ts';
@@ -55,7 +55,7 @@ async function playOnce(text: string): Promise<ExperimentRunOutcome & { notes: s
     variant: experiment.variants[0]!,
     seed: 1,
   });
-  const lines = experimentVerdictLines({ experiment, outcomes: [outcome], version: '', tookMs: 0, cases: {} });
+  const lines = experimentWarnings({ experiment, outcomes: [outcome], version: '', tookMs: 0, cases: {} });
   return { ...outcome, notes: lines.join('\n') };
 }
 
@@ -107,10 +107,8 @@ async function seen(
 ): Promise<{ outcome: ExperimentRunOutcome; faults: string[]; delays: Map<string, number> }> {
   const delays = new Map<string, number>();
   const latest = new Map<string, number>();
-  let faults: { atMs: number; text: string }[] = [];
   const outcome = await new ExperimentRunner().play(run, {
-    watch: (group, labFaults) => {
-      faults = labFaults.told;
+    watch: (group) => {
       const witness = group.network.witness;
       group.network.witness = (passage: TimedPeerMessage) => {
         witness?.(passage);
@@ -126,7 +124,7 @@ async function seen(
       return undefined;
     },
   });
-  return { outcome, faults: faults.map(({ atMs, text }) => `${atMs} ${text}`), delays };
+  return { outcome, faults: outcome.timeline!.faults.map(({ fromMs, label }) => `${fromMs} ${label}`), delays };
 }
 
 test('variants with different rules and settings get the same faults, requests and network delays from the same seed', async (t) => {

@@ -58,7 +58,8 @@ function patchOfList(
     return { [name]: after, ...(removed.length > 0 && { [`$deleteFromPrimitiveList/${name}`]: removed }) };
   }
   const byKey = (items: unknown[]) => new Map(items.filter(isRecord).map((item) => [item[key], item]));
-  const [old, now] = [byKey(before), byKey(after)];
+  const old = byKey(before);
+  const now = byKey(after);
   // The key does not tell the items apart, as with a port for both TCP and UDP.
   if (now.size < after.length || old.size < before.length) return { [name]: [{ $patch: 'replace' }, ...after] };
   const removed = [...old.keys()].filter((value) => !now.has(value));

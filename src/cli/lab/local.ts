@@ -5,17 +5,14 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
-import { deriveLeadershipHistory, type RoleLogRecord } from '#src/lab/leadership-history.ts';
-import { desiredVoterCount } from '#src/cluster/voters.ts';
+import { unrefClock } from '#src/drivers/clock.ts';
+import { failedRunOutcome, isAcceptedFailure, outcomeOfThrownError } from '#src/lab/failed-runs.ts';
+import type { RoleLogRecord } from '#src/lab/leadership-history.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
-import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
-import { DeploymentClient } from '#src/lab/simulated/deployment.ts';
-import { resolveVictims } from '#src/sim/victims.ts';
-import { WaterfallMeter, withWaterfalls } from '#src/lab/simulated/waterfall-meter.ts';
+import { type LocalRunPorts, playLocalRun } from '#src/lab/local/run.ts';
 import { sharedStepClockMs } from '#src/host/step-file.ts';
-import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';
+import { FITTED_WORK_COSTS } from '#src/sim/work-costs.ts';
 import { LocalLoad } from './local-load.ts';
 import { measureLocalWaterfalls } from './local-waterfall.ts';
 import {
@@ -27,29 +24,18 @@ import {
   type ExperimentWorld,
   type LabVariant,
 } from '#src/lab/experiment.ts';
-import { formatViolationReasons, runEndingForViolations } from '#src/lab/simulated/load.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { LocalLabCluster, LOCALLY_INJECTABLE_FAULTS } from './local-cluster.ts';
-import { failedRunOutcome } from './player.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import { readLocalTopology, nodeApiUrl } from '../local/layout.ts';
 import { UsageError } from '../usage.ts';
 import { readAdminCredentials } from '../local/admin.ts';
-import { DEFAULT_REPLICA_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { KUBERNETES_DEFAULT_TIMINGS, parseNodeTimingSettings } from '#src/node/settings/times.ts';
 import { recordHistory } from './history.ts';
-import {
-  buildRunTimeline,
-  type TimelineFault,
-  timelineFaultOf,
-  withTimelineOfFirstSeed,
-} from '#src/lab/run-timeline.ts';
+import { withTimelineOfFirstSeed } from '#src/lab/run-timeline.ts';
 
 const DAY_MS = 24 * 3_600_000;
-const PODS_READY_MS = 120_000;
-/** A node rounds its timeouts to ticks of this length. */
-const TICK_MS = DEFAULT_REPLICA_SETTINGS.tickMs;
 
 /** Refuses options that have no effect on real processes. */
 export function requireLocalTargetSupport(experiment: Experiment): void {
@@ -71,6 +57,10 @@ export function requireLocalTargetSupport(experiment: Experiment): void {
         `--target local does not support '${field}', which ${variant.name} has: only simulated nodes have it; leave it out, or play it with --target simulator`,
       );
   }
+  if (experiment.safety.count)
+    throw new UsageError(
+      "--target local plays no random faults; leave 'safety' out, or play it with --target simulator",
+    );
   const leased = variants.find(({ settings }) => settings['reads'] === 'lease');
   if (leased !== undefined)
     throw new UsageError(
@@ -86,7 +76,7 @@ export function requireLocalTargetSupport(experiment: Experiment): void {
 
 function simulatorOnlyFieldOf(
   { policy, lifecycle, without = [], settings }: LabVariant,
-  { agents }: ExperimentWorld,
+  { agents, work }: ExperimentWorld,
 ): string | undefined {
   const { actorsOn = 'leader', cacheLagMs = 0 } = settings;
   const isGiven = {
@@ -94,13 +84,15 @@ function simulatorOnlyFieldOf(
     lifecycle: lifecycle !== undefined,
     without: without.length > 0,
     agents: agents !== undefined,
+    // The fitted costs are those that real nodes have by themselves.
+    work: work !== undefined && work !== FITTED_WORK_COSTS,
     actorsOn: actorsOn !== 'leader',
     cacheLagMs: cacheLagMs !== 0,
   };
   return Object.entries(isGiven).find(([, is]) => is)?.[0];
 }
 
-/** The number of failed cluster starts after which a variant is abandoned. */
+/** The number of runs that could not be played after which a variant is abandoned. */
 const STARTS_FAILED_MAX = 2;
 
 /**
@@ -144,6 +136,13 @@ export async function runExperimentLocally(
   const turns = Array.from({ length: seeds.count }, (_, i) =>
     (i % 2 === 0 ? variants : variants.toReversed()).map((variant) => ({ variant, seed: seeds.first + i })),
   ).flat();
+  const record = (outcome: ExperimentRunOutcome): void => {
+    outcomes.push(outcome);
+    const { variant, ending } = outcome;
+    if (ending === 'measured' || isAcceptedFailure(experiment, outcome)) return;
+    const alike = outcomes.filter((one) => one.variant === variant && one.ending === ending);
+    if (ending !== 'not-started' || alike.length >= STARTS_FAILED_MAX) given.add(variant);
+  };
   const play = async (): Promise<void> => {
     let playing: LabVariant | undefined;
     for (const { variant, seed } of turns) {
@@ -154,29 +153,24 @@ export async function runExperimentLocally(
         playing = undefined;
         const started = await startFor(run, { data, port, note }, (made) => (cluster = made));
         if ('ending' in started) {
-          outcomes.push(started);
-          const failures = outcomes.filter(
-            ({ ending, variant: of }) => ending === 'not-started' && of === variant.name,
-          );
-          if (started.ending !== 'not-started' || failures.length >= STARTS_FAILED_MAX) given.add(variant.name);
+          record(started);
           continue;
         }
         playing = variant;
       }
       if (cluster === undefined) continue;
       note(`${variant.name}: seed ${seed}`);
-      const outcome = withTimelineOfFirstSeed(await playOnce(cluster, run, history), experiment);
+      const outcome = await playLocalRun(run, portsOf(cluster, run, history)).catch((error: unknown) =>
+        outcomeOfThrownError(run, error),
+      );
       const broken = brokenRuleIn(cluster);
       const lapse = cluster.faultLapse();
-      // A violation counts under any faults. A measurement does not, and the next seed gets a new cluster.
-      if (lapse !== undefined && broken === undefined && outcome.ending === 'measured') {
-        console.error(`! ${variant.name}, seed ${seed} is not measured: ${lapse}`);
-        outcomes.push(failedRunOutcome(variant.name, seed, 'not-started', lapse));
-        playing = undefined;
-        continue;
-      }
-      outcomes.push(broken === undefined ? outcome : failedRunOutcome(variant.name, seed, 'broken-rule', broken));
-      if (broken !== undefined || outcome.ending !== 'measured') given.add(variant.name);
+      if (broken !== undefined) record(failedRunOutcome(run, 'broken-rule', broken));
+      // A violation counts under any faults, and a measurement does not.
+      else if (lapse !== undefined && outcome.ending !== 'unsafe') record(failedRunOutcome(run, 'not-started', lapse));
+      else record(withTimelineOfFirstSeed(outcome, experiment));
+      // The next seed then gets a new cluster.
+      if (outcomes.at(-1)!.ending !== 'measured') playing = undefined;
     }
   };
   try {
@@ -192,10 +186,11 @@ export async function runExperimentLocally(
  * Starts the nodes, with one retry because the machine may be too busy. Returns a failed outcome if they do not start.
  */
 async function startFor(
-  { world, variant, seed }: ExperimentRun,
+  run: ExperimentRun,
   { data, port, note }: { data: string; port: number; note: (text: string) => void },
   use: (cluster: LocalLabCluster) => void,
 ): Promise<LocalLabCluster | ExperimentRunOutcome> {
+  const { world, variant } = run;
   let why = '';
   for (const attempt of [1, 2]) {
     const cluster = new LocalLabCluster(data, variant, world.pods.waterfall);
@@ -208,15 +203,14 @@ async function startFor(
       await cluster.setConditions(world);
       return cluster;
     } catch (error) {
-      const broken = isFault(error, 'LAB_RULES')
-        ? error.message
-        : (brokenRuleOf(errorMessageOf(error)) ?? brokenRuleIn(cluster));
-      if (broken !== undefined) return failedRunOutcome(variant.name, seed, 'broken-rule', broken);
+      if (isFault(error, 'LAB_RULES')) return outcomeOfThrownError(run, error);
+      const broken = brokenRuleOf(errorMessageOf(error)) ?? brokenRuleIn(cluster);
+      if (broken !== undefined) return failedRunOutcome(run, 'broken-rule', broken);
       why = errorMessageOf(error);
       await cluster.down();
     }
   }
-  return failedRunOutcome(variant.name, seed, 'not-started', why);
+  return failedRunOutcome(run, 'not-started', why);
 }
 
 /** With Pods, real nodes get the times of an installed node, as simulated ones have. A local cluster's are shorter. */
@@ -227,20 +221,6 @@ function configOf({ tier }: ExperimentWorld, { settings }: LabVariant): object {
     : {};
 }
 
-/** Creates the Deployment, and returns its client once the Pods are available; undefined if they are not in time. */
-async function deploy(api: ExperimentApi, world: ExperimentWorld): Promise<DeploymentClient | undefined> {
-  const deployment = new DeploymentClient(api, world);
-  let isLate = false;
-  const limit = setTimeout(() => {
-    isLate = true;
-    deployment.stop();
-  }, PODS_READY_MS);
-  deployment.follow();
-  await deployment.settled(await deployment.create());
-  clearTimeout(limit);
-  return isLate ? undefined : deployment;
-}
-
 const recordHistoryOf = ({ layout, shape }: LocalLabCluster, { world, seed }: ExperimentRun) =>
   recordHistory({
     nodes: shape.nodes.map((node) => ({ name: node.name, url: nodeApiUrl(node) })),
@@ -249,115 +229,23 @@ const recordHistoryOf = ({ layout, shape }: LocalLabCluster, { world, seed }: Ex
     readsStale: world.load.reads === 'local',
   });
 
-async function playOnce(
-  cluster: LocalLabCluster,
-  run: ExperimentRun,
-  history: string | undefined,
-): Promise<ExperimentRunOutcome> {
-  const { world, variant, seed } = run;
-  if (world.leader !== undefined) await cluster.handOverTo(world.leader);
-  const clients = new LocalLoad(cluster.layout, cluster.shape, run);
-  const { load } = clients;
-  const waterfall = world.pods.waterfall && new WaterfallMeter(sharedStepClockMs);
-  const deployment =
-    world.tier === 'nodes' ? await deploy(waterfall?.api(clients.api) ?? clients.api, world) : undefined;
-  if (world.tier === 'nodes' && deployment === undefined)
-    return failedRunOutcome(
-      variant.name,
-      seed,
-      'stuck',
-      `the Pods were not available within ${PODS_READY_MS / 1000} s`,
-    );
-  await sleep(world.warmupMs);
-  const recorder = history === undefined ? undefined : await recordHistoryOf(cluster, run);
-  const startedMs = Date.now();
-  const usedBefore = processorTimes();
-  const workedBefore = cluster.mainThreadTimesMs();
-  const faults = injectFaults(cluster, generateTimedFaults(world, seed), startedMs);
-  faults.catch(() => undefined); // The error is rethrown below. Until then the load keeps running, and the cluster must still be removed.
-  waterfall?.begin();
-  const changes = deployment?.play(`${seed}-${startedMs}`);
-  const [longestElectionMs] = await Promise.all([clients.watchElectionTimeouts(world.durationMs), load.play(seed)]);
-  deployment?.stop();
-  const workedMs = [...cluster.mainThreadTimesMs()].map(([pid, ms]) => ms - (workedBefore.get(pid) ?? 0));
-  const { struck, acted, happened, missedFaults } = await faults;
-  const endMs = Date.now();
-  const busy = busyPart(usedBefore, processorTimes());
-  const changed = cluster.changed();
-  await cluster.heal();
-  await changes;
-  const violations = await clients.judge();
-  const requests = load.log.measures();
-  const ways = waterfall && (await measureLocalWaterfalls(cluster, waterfall, variant));
-  const pods = deployment && withWaterfalls(deployment.measures(), ways);
-  if (history !== undefined)
-    await recorder?.finish(join(history, `${variant.name.replaceAll(/[^\w=.-]+/g, '-')}-${seed}.jsonl`));
-  const electionMs = Number(variant.settings['electionMs'] ?? configuredElectionMs(cluster));
-  const { leaders, failovers, unseatings, gaps, elections } = deriveLeadershipHistory({
-    notes: readRoleChanges(cluster, startedMs),
-    writes: clients.writes,
-    faults: struck,
-    fromMs: startedMs,
-    toMs: endMs,
-  });
-  const led = leaders.map(([member, atMs]): [string, number] => [member, atMs - startedMs]);
-  const voters = desiredVoterCount(world.members);
-  const since = ([fromMs, toMs]: [number, number]): [number, number] => [fromMs - startedMs, toMs - startedMs];
-  const lengthOf = ([fromMs, toMs]: [number, number]): number => toMs - fromMs;
+function portsOf(cluster: LocalLabCluster, run: ExperimentRun, history: string | undefined): LocalRunPorts {
+  const { variant, seed } = run;
   return {
-    variant: variant.name,
-    seed,
-    ending: runEndingForViolations(violations) ?? 'measured',
-    why: formatViolationReasons(violations),
-    ...pods,
-    ...requests,
-    values: {
-      ...pods?.values,
-      leaderlessMs: gaps.map(lengthOf).reduce((sum, ms) => sum + ms, 0),
-      failovers: failovers.length,
-      unseatings: unseatings.length,
-      elections,
-      ...requests.values,
-      ...(load.log.writes > 0 && workedMs.length > 0 && { workPerWriteMs: Math.max(...workedMs) / load.log.writes }),
-      missedFaults,
-      idleFaults: happened.filter((id) => !changed.has(id)).length,
-      busy,
+    cluster,
+    clients: new LocalLoad(cluster.layout, cluster.shape, run),
+    clock: { ...unrefClock, wallMs: () => Date.now() },
+    stepClockMs: sharedStepClockMs,
+    processorTimes,
+    configuredElectionMs: () => configuredElectionMs(cluster),
+    readRoleChanges: (sinceMs) => readRoleChanges(cluster, sinceMs),
+    measureWaterfalls: (meter) => measureLocalWaterfalls(cluster, meter, variant),
+    async recordHistory() {
+      if (history === undefined) return undefined;
+      const recorder = await recordHistoryOf(cluster, run);
+      return () => recorder.finish(join(history, `${variant.name.replaceAll(/[^\w=.-]+/g, '-')}-${seed}.jsonl`));
     },
-    adaptations: {
-      ...(longestElectionMs > electionMs + TICK_MS && { electionMs: [electionMs, longestElectionMs] }),
-      ...(voters < world.members && !('voters' in variant.settings) && { voters }),
-    },
-    samples: {
-      ...pods?.samples,
-      failoverMs: failovers.map(lengthOf),
-      unseatedMs: unseatings.map(lengthOf),
-      ...requests.samples,
-    },
-    // In the tier `nodes`, gaps are times in which Pods were missing, which is not observed on real nodes.
-    gaps: world.tier === 'nodes' ? [] : gaps.map(since),
-    leaders: led,
-    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: acted, leaders: led }),
-    virtualMs: endMs - startedMs,
-    worldHash: '',
-    traceHash: '',
   };
-}
-
-/** Injects each fault at its time. `struck` has wall-clock times, and `happened` the ids of the faults. */
-async function injectFaults(cluster: LocalLabCluster, planned: readonly TimedFault[], startedMs: number) {
-  const names = cluster.shape.nodes.map(({ name }) => name);
-  const struck: { atMs: number; members: string[] }[] = [];
-  const acted: TimelineFault[] = [];
-  const happened: number[] = [];
-  for (const fault of planned) {
-    await sleep(Math.max(0, startedMs + fault.atMs - Date.now()));
-    const nodes = resolveVictims(fault.victims, { nodes: names, running: names, leader: await cluster.leader() });
-    if (nodes.length === 0) continue;
-    struck.push({ atMs: Date.now(), members: nodes });
-    acted.push(timelineFaultOf({ ...fault, atMs: Date.now() - startedMs }, nodes));
-    happened.push(await cluster.happen(fault, nodes));
-  }
-  return { struck, acted, happened, missedFaults: planned.length - happened.length };
 }
 
 /** Returns the election timeout in the settings file of the cluster's nodes. */
@@ -374,10 +262,6 @@ function processorTimes(): { idle: number; all: number } {
     all: times.reduce((sum, one) => sum + one.idle + one.irq + one.nice + one.sys + one.user, 0),
   };
 }
-
-/** Returns the machine's CPU utilization in percent. Measurements from a busy machine are unreliable. */
-const busyPart = (before: { idle: number; all: number }, after: { idle: number; all: number }): number =>
-  Math.round(100 * (1 - (after.idle - before.idle) / Math.max(1, after.all - before.all)));
 
 /**
  * Extracts the message about a failed Raft rule from log text. A node exits when a rule fails

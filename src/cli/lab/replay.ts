@@ -1,6 +1,6 @@
 /** `kontiki lab replay`: plays any saved finding again. It fails if the finding shows, and passes only if the run was the same. */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { enumValidator, objectValidator, wholeNumberValidator } from '#src/base/validators.ts';
+import { enumValidator, objectValidator } from '#src/base/validators.ts';
 import { tellCounterexample } from '#src/lab/exhaustive/exhaustive.ts';
 import { storyForNodes } from '#src/lab/story/other-target.ts';
 import type { SavedStoryRun } from '#src/lab/story/seeds.ts';
@@ -8,6 +8,7 @@ import { decideVerdict, type LabEvidence, type LabVerdict, OUTCOME_EXIT_CODES } 
 import { ACTORS_SIM_CASE_SCHEMA } from '#src/search/actors/saved-case.ts';
 import type { ActorStep } from '#src/search/actors/steps.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
+import { wholeNumberValidator } from '#src/search/case-fields.ts';
 import { replaySimCase } from '#src/search/finding.ts';
 import { listRunChecks } from '#src/sim/run-checks.ts';
 import { readConsensusCaseFile, runConsensusCase } from '../sim/consensus.ts';

@@ -4,28 +4,32 @@
  * Read next: nodes/cluster.ts (the nodes), deployment.ts (the Pods' client), run.ts (the same for consensus alone).
  */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { generateTimedFaults } from '#src/lab/chance.ts';
+import { generateTimedFaults, type TimedFault, timedFaultsAsText } from '#src/lab/chance.ts';
 import {
   type ExperimentRun,
   type ExperimentRunEnding,
   type ExperimentRunOutcome,
   hasRequests,
 } from '#src/lab/experiment.ts';
+import { measureFaults } from '#src/lab/fault-measures.ts';
 import { buildRunTimeline } from '#src/lab/run-timeline.ts';
 import type { SimCluster } from '#src/sim/cluster.ts';
+import { describePlayedFault, FaultInjector } from '#src/sim/fault-injector.ts';
 import type { SimViolation } from '#src/sim/history.ts';
 import { haveSameAppliedIndex, readFinalNodeStates } from '#src/sim/run.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
 import { ApiLoadGenerator } from './api-load.ts';
 import { ConsensusMeter } from './consensus-meter.ts';
 import { DeploymentClient } from './deployment.ts';
+import { formatViolationReasons, runEndingForViolations } from './load.ts';
 import { ExperimentCluster, FOUNDING_MS, type VariantModules } from './nodes/cluster.ts';
-import { NodeFaultInjector } from './nodes/faults.ts';
+import { createNodeFaultTarget } from './nodes/faults.ts';
 import { StoredPodMeter } from './nodes/stored-pods.ts';
 import type { RunObserver } from './observed-group.ts';
 import { podHostsOfCluster, RunningPodMeter } from './running-pods.ts';
 import { withWaterfalls } from './waterfall-meter.ts';
 
+export const PODS_DO_NOT_RUN = "the Pods do not run; a simulated node has 8 cores for 'pods.replicas' times 'pods.cpu'";
 const whyMax = 3;
 /** The time after the end of the run within which all nodes must reach the same state. */
 const levelMs = 60_000;
@@ -44,20 +48,25 @@ export async function runFullNodeExperiment(
   const cluster = new ExperimentCluster(run, modules, settle);
   const { sim } = cluster;
   let measured: Measured = { values: {}, samples: {} };
+  let hasBegun = false;
+  const onBegin = (): void => void (hasBegun = true);
   await sim.play(async () => {
     await cluster.found();
-    if (cluster.moduleFaults.size === 0) measured = await measure(cluster, run, { policy: modules.policy, observer });
+    if (cluster.moduleFaults.size === 0)
+      measured = await measure(cluster, run, { policy: modules.policy, observer, onBegin });
   });
   await cluster.replicas.close();
-  const [ending, why] = endingOfFullNodeRun(sim.violations, [...cluster.moduleFaults]);
+  const [ending, why] = endingOfFullNodeRun(sim.violations, { hasBegun, moduleFaults: [...cluster.moduleFaults] });
   const planned = createEventTraceHash();
-  planned.text(JSON.stringify(generateTimedFaults(run.world, run.seed)));
+  planned.text(timedFaultsAsText(run.world, run.seed));
   return {
     variant: run.variant.name,
     seed: run.seed,
     ending,
     why,
     ...measured,
+    checks: sim.applied,
+    models: [...sim.models],
     virtualMs: Math.round(sim.world.nowMs()),
     worldHash: planned.digest(),
     traceHash: sim.trace.digest(),
@@ -67,7 +76,7 @@ export async function runFullNodeExperiment(
 async function measure(
   cluster: ExperimentCluster,
   run: ExperimentRun,
-  { policy, observer }: { policy: unknown; observer: RunObserver | undefined },
+  { policy, observer, onBegin }: { policy: unknown; onBegin: () => void; observer: RunObserver | undefined },
 ): Promise<Measured> {
   const { world, seed } = run;
   const { sim, replicas, moduleFaults } = cluster;
@@ -78,14 +87,15 @@ async function measure(
   const deployment = new DeploymentClient(cluster.waterfall?.api(api) ?? api, world);
   const pods = new RunningPodMeter(podHostsOfCluster(sim), world.pods.replicas);
   inBackground(deployment.create(schedulerNameOf(policy)));
-  await sim.demand('the Pods do not run', FOUNDING_MS, () => isBroken() || pods.running() === world.pods.replicas);
+  await sim.demand(PODS_DO_NOT_RUN, FOUNDING_MS, () => isBroken() || pods.running() === world.pods.replicas);
+  onBegin();
 
   const meter = new ConsensusMeter(replicas, run, cluster.work);
   const stored = new StoredPodMeter(sim.nodes, world.pods);
-  const faults = new NodeFaultInjector(sim, cluster);
+  const faults = new FaultInjector<TimedFault>(createNodeFaultTarget(cluster));
   const load = new ApiLoadGenerator(api, world, 'lab');
   const observed = observer?.(replicas, sim.world.nowMs() + world.warmupMs);
-  faults.onFault = (text) => observed?.fault(text);
+  faults.onBegin = (fault) => observed?.fault(describePlayedFault(fault));
   sim.checks.push(() => {
     meter.sample();
     stored.sample();
@@ -115,13 +125,14 @@ async function measure(
   const changes = withWaterfalls(deployment.measures(), cluster.waterfall?.measures(run.variant));
   const clients = isAsked ? load.log.measures() : { values: {}, samples: {} };
   const { leaders, adaptations, ...consensus } = meter.measures(load.log.writes);
+  const injected = measureFaults(faults, beganMs);
   return {
     ...changes,
     ...clients,
     values: {
       ...pods.values(),
       freeNodes: pods.freeNodes,
-      ...faults.counts,
+      ...injected.values,
       ...ofStore,
       ...changes.values,
       ...clients.values,
@@ -130,22 +141,20 @@ async function measure(
     samples: { replacedMs: pods.replacedMs, ...changes.samples, ...clients.samples, ...consensus.samples },
     gaps: pods.gaps.map(([fromMs, toMs]) => [fromMs - beganMs, toMs - beganMs]),
     leaders,
-    adaptations,
-    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: faults.acted, leaders }),
+    adaptations: { ...adaptations, ...injected.adaptations },
+    actedFaults: injected.actedFaults,
+    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: injected.timeline, leaders }),
   };
 }
 
-/** How a run with these violations ended, and why. */
+/** How a run with these violations ended, and why. It has begun when its nodes and Pods have run. */
 export function endingOfFullNodeRun(
   violations: readonly SimViolation[],
-  moduleFaults: readonly string[] = [],
+  { hasBegun, moduleFaults = [] }: { hasBegun: boolean; moduleFaults?: readonly string[] },
 ): [ExperimentRunEnding, string[]] {
-  const [first] = violations;
-  const why = violations.slice(0, whyMax).map(({ kind, message }) => `${kind}: ${message.split('\n')[0]}`);
-  if (first !== undefined && first.kind !== 'liveness' && !(first.kind === 'mistake' && moduleFaults.length > 0))
-    return ['unsafe', why];
-  if (moduleFaults.length > 0) return ['broken-rule', moduleFaults.slice(0, whyMax)];
-  return first === undefined ? ['measured', []] : ['stuck', why];
+  const ending = runEndingForViolations(violations) ?? 'measured';
+  if (ending !== 'unsafe' && moduleFaults.length > 0) return ['broken-rule', moduleFaults.slice(0, whyMax)];
+  return [ending === 'stuck' && !hasBegun ? 'not-started' : ending, formatViolationReasons(violations)];
 }
 
 /**
@@ -159,7 +168,7 @@ async function judge(cluster: SimCluster, load: ApiLoadGenerator): Promise<void>
     haveSameAppliedIndex(cluster);
   if (!(await cluster.until(() => cluster.violations.length > 0 || isMended(), levelMs)))
     cluster.report({ kind: 'liveness', message: `${levelMs} ms after the end the nodes have not applied the same` });
-  for (const violation of load.judge(readFinalNodeStates(cluster))) cluster.report(violation);
+  for (const violation of load.judge(readFinalNodeStates(cluster), cluster.applied)) cluster.report(violation);
 }
 
 /** The scheduler name of the policy, which its Pods must have. */

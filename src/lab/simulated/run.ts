@@ -8,8 +8,10 @@ import {
   deterministicLinkRandom,
   generateLoadRequests,
   type TimedFault,
+  timedFaultsAsText,
 } from '#src/lab/chance.ts';
 import type { ExperimentRun, ExperimentRunEnding, ExperimentRunOutcome, ExperimentWorld } from '#src/lab/experiment.ts';
+import { measureFaults } from '#src/lab/fault-measures.ts';
 import { ExperimentLinks } from '#src/lab/links.ts';
 import { buildRunTimeline } from '#src/lab/run-timeline.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
@@ -21,17 +23,18 @@ import { calmPeerNetworkQuality } from '#src/sim/consensus/network.ts';
 import type { CoreMaker } from '#src/sim/cores/core.ts';
 import type { ConsensusCoreTiming } from '#src/sim/cores/kontiki.ts';
 import type { SimHost } from '#src/sim/engine.ts';
+import { describePlayedFault, FaultInjector } from '#src/sim/fault-injector.ts';
 import { ProcessWork } from '#src/sim/process-work.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
 import { ConsensusMeter, replicaSettingsOf } from './consensus-meter.ts';
-import { LabFaultInjector } from './faults.ts';
+import { createGroupFaultTarget, hashFaultsOfGroup } from './faults.ts';
 import { RaftGroupLoadGenerator, runEndingForViolations, formatViolationReasons } from './load.ts';
 import { observeRaftGroup, type RunObserver } from './observed-group.ts';
 import { watchLeaderSpeed } from './slow-leader.ts';
 
 /** The time that pending requests get to complete after the measured period. */
 const settleMs = 15_000;
-/** The event limit of a run. A run that exceeds it is stuck in a message loop. */
+/** The event limit of a run. */
 const stepsMax = 20_000_000;
 
 /** The number of attempts to transfer leadership to the chosen member before the load starts. */
@@ -39,7 +42,7 @@ const HAND_OVERS = 20;
 
 export interface LabHost extends SimHost {
   /** For tests: gets the group before the first event. The function that it returns is called after each event. */
-  watch?: ((group: SimRaftGroup, faults: LabFaultInjector) => (() => void) | undefined) | undefined;
+  watch?: ((group: SimRaftGroup) => (() => void) | undefined) | undefined;
   observer?: RunObserver | undefined;
 }
 
@@ -51,24 +54,28 @@ export async function runConsensusExperiment(
 ): Promise<ExperimentRunOutcome> {
   const { world, variant, seed } = run;
   const group = groupFor(run, { rules, host, core });
-  const planned = generateTimedFaults(world, seed);
   const links = new ExperimentLinks(world, seed);
   const work = world.work && new ProcessWork(group.world, world.work, [...group.nodes.keys()]);
   group.network.work = work;
-  const faults = new LabFaultInjector(group, world, links);
+  if (work) group.models.add('the cost of work');
+  // The network numbers members as it first meets them, and link conditions number them by name.
+  for (const id of group.nodes.keys()) group.network.place(id);
+  group.network.conditions = links;
+  const faults = new FaultInjector<TimedFault>(createGroupFaultTarget(group, links));
+  faults.onHit = hashFaultsOfGroup(group, world.durationMs);
   const load = new RaftGroupLoadGenerator(group, world, links);
   const meter = new ConsensusMeter(observeRaftGroup(group), run, work);
   if (world.leader !== undefined && core === undefined) handOverTo(world.leader, group, world.warmupMs);
-  const after = host.watch?.(group, faults);
+  const after = host.watch?.(group);
   const observer = host.observer?.(observeRaftGroup(group), world.warmupMs);
-  faults.onFault = (text) => observer?.fault(text);
+  faults.onBegin = (fault) => observer?.fault(describePlayedFault(fault));
   // Members start at different times, because members with equal waits would never elect a leader.
   for (const [place, id] of [...group.nodes.keys()].entries())
     group.world.after(deterministicLinkRandom(seed, place, 0) * (world.warmupMs / 4), () => group.start(id));
   const endMs = world.warmupMs + world.durationMs;
   group.world.after(world.warmupMs, () => {
     meter.begin();
-    faults.start(planned);
+    faults.start(generateTimedFaults(world, seed));
     load.start(world, seed);
   });
   let isOver = false;
@@ -89,19 +96,23 @@ export async function runConsensusExperiment(
   const clients = load.log.measures();
   const [ending, why] = endingOf(group, consensus.values['leaderlessMs']! >= world.durationMs);
   const { leaders } = consensus;
+  const injected = measureFaults(faults, world.warmupMs);
   return {
     ending,
     why,
     ...consensus,
     ...clients,
-    values: { ...consensus.values, ...clients.values, missedFaults: faults.missed, idleFaults: faults.idle },
+    values: { ...consensus.values, ...clients.values, ...injected.values },
+    actedFaults: injected.actedFaults,
     samples: { ...consensus.samples, ...clients.samples },
-    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: faults.acted, leaders }),
-    adaptations: { ...consensus.adaptations, ...(faults.earlyReturns > 0 && { earlyReturns: faults.earlyReturns }) },
+    timeline: buildRunTimeline({ world, requests: load.log.requests, faults: injected.timeline, leaders }),
+    adaptations: { ...consensus.adaptations, ...injected.adaptations },
+    checks: group.applied,
+    models: [...group.models],
     variant: variant.name,
     seed,
     virtualMs: Math.round(group.world.nowMs()),
-    worldHash: hashOf(world, seed, planned),
+    worldHash: hashOf(world, seed),
     traceHash: group.trace.digest(),
   };
 }
@@ -146,14 +157,15 @@ function endingOf(group: SimRaftGroup, isLeaderless: boolean): [ExperimentRunEnd
   const { violations } = group;
   const ending = runEndingForViolations(violations);
   if (ending !== undefined) return [ending, formatViolationReasons(violations)];
-  if (group.steps > stepsMax) return ['hung', [`more than ${stepsMax} events`]];
+  if (group.steps > stepsMax)
+    return ['not-started', [`it has reached the limit of ${stepsMax} events; shorten 'duration', or lower 'load'`]];
   if (isLeaderless) return ['leaderless', ['nobody led at any time']];
   return ['measured', []];
 }
 
-function hashOf(world: ExperimentWorld, seed: number, planned: readonly TimedFault[]): string {
+function hashOf(world: ExperimentWorld, seed: number): string {
   const trace = createEventTraceHash();
-  trace.text(JSON.stringify(planned));
+  trace.text(timedFaultsAsText(world, seed));
   for (const { atMs, key, member, kind } of generateLoadRequests(world, seed)) {
     trace.number(atMs);
     trace.text(`${kind} ${key} ${member}`);

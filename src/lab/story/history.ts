@@ -4,7 +4,6 @@
  */
 import { COMPLETION_INDEX_KEY } from '#actors/job/pods.ts';
 import { controllerOf, isConditionTrue, type KubeObject } from '#src/api/object.ts';
-import type { Job } from '#src/api/objects/jobs.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { OUT_OF_SERVICE_TAINT } from '#src/api/well-known.ts';

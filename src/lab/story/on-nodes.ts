@@ -3,7 +3,7 @@
  * changes of the store and not in time, so that they fall into the controllers' work on a cluster of any speed.
  * Read next: history.ts (the checks), simulated-nodes.ts and real-nodes.ts (the two clusters).
  */
-import type { Pod } from '#src/api/objects/core-v1.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { TestbedClock } from '#src/lab/controllers/stage.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';

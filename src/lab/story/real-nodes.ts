@@ -1,5 +1,5 @@
 /** A story's cluster of real server processes. Its nodes are pretended, so that any image will do, unless `pods` is `real`. */
-import type { Pod } from '#src/api/objects/core-v1.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
 import { type ActorStory, neverBecomesReady, storyNodeName } from '#src/search/actors/story.ts';
 import type { StoryNodes } from './on-nodes.ts';
 import { FakeNodes } from './pretended-nodes.ts';

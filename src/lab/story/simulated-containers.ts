@@ -1,5 +1,5 @@
 /** The programs of a story's Pods on simulated nodes. As in the exhaustive search, each does what its Pod expects of it. */
-import type { Pod } from '#src/api/objects/core-v1.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
 import type { SimCluster } from '#src/sim/cluster.ts';
 import type { SimNode } from '#src/sim/node.ts';
 import { exitSimContainer } from '#src/sim/runtime-host.ts';

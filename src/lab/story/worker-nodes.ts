@@ -1,5 +1,5 @@
 /** Makes a cluster of whole nodes look like that of the exhaustive search: only `node-1`, `node-2` and so on run Pods. */
-import type { PersistentVolumeClaim } from '#src/api/objects/core-v1.ts';
+import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ObservedCluster } from './observed.ts';
 

@@ -1,6 +1,5 @@
 /** Turns the objects and steps of a story into writes, as kubectl would send them. */
 import { type KubeObject, deepEqual } from '#src/api/object.ts';
-import type { Deployment } from '#src/api/objects/workloads.ts';
 import { computeApplyPatch } from '#src/api/patch/apply-patch.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';

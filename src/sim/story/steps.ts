@@ -1,6 +1,6 @@
 /** The steps of a story, and what each means on every engine. They are plain JSON, because findings save them. */
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
-import type { Deployment } from '#src/api/objects/apps-v1.ts';
+import type { Deployment } from '#src/api/objects/workloads.ts';
 import { Fault } from '#src/base/fault.ts';
 
 export interface StepTarget {

@@ -160,7 +160,7 @@ test.serial("an experiment's invariant is checked after every change, even in ru
   const verdict = await tryTeams('correct', {
     invariants: {
       tokenFirst: ({ objects }) =>
-        count(objects, 'ConfigMap') > 0 && count(objects, 'Secret') === 0 ? 'no token' : undefined,
+        count(objects, 'ConfigMap') > 0 && count(objects, 'Secret') === 0 ? 'no token' : true,
     },
   });
   t.deepEqual(differencesOf(verdict), ['invariant tokenFirst: no token']);

@@ -86,27 +86,27 @@ const excuse: DifferenceFilter = ({ object, field, expected, found }) => {
 
 const leftoversOf =
   (shared: Shared): ClusterInvariant =>
-  ({ objects, isSettled }) => {
-    if (!isSettled || shared.last !== 'forget') return undefined;
+  ({ objects, isQuiet }) => {
+    if (!isQuiet || shared.last !== 'forget') return true;
     const left = objects.filter(
       ({ kind, metadata }) => kind === 'PersistentVolume' || metadata.name.startsWith('restore-saved.'),
     );
     return left.length === 1
-      ? undefined
+      ? true
       : `one volume is in use, and there are ${left.map(({ metadata }) => metadata.name).join(', ')}`;
   };
 
 const contentOf =
   (shared: Shared): ClusterInvariant =>
-  ({ objects, isSettled }) => {
-    if (!isSettled) return undefined;
+  ({ objects, isQuiet }) => {
+    if (!isQuiet) return true;
     const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim');
     for (const { metadata, spec } of claims) {
       const content = shared.world.content.get((spec as { volumeName?: string }).volumeName ?? '');
       if (content !== `${metadata.name} ${shared.last === 'restore' ? 'then' : 'before'}`)
         return `${metadata.name} holds '${content}'`;
     }
-    return undefined;
+    return true;
   };
 
 function restorer(shared: Shared): Program {

@@ -36,10 +36,7 @@ lag: 0
 ---
 name: a Deployment whose node is lost
 setup:
-  [
-    ../../../cluster-config/experiments/actors/one-pod.yaml,
-    ../../../cluster-config/experiments/actors/service.yaml,
-  ]
+  [../../../cluster-config/experiments/actors/one-pod.yaml, ../../../cluster-config/experiments/actors/service.yaml]
 faults: { lostNodes: 1 }
 lag: 1
 ---

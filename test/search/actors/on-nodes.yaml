@@ -1,10 +1,7 @@
 # The stories of conformance.sim.test.ts.
 name: a rollout behind a Service
 setup:
-  [
-    ../../../cluster-config/experiments/actors/deployment.yaml,
-    ../../../cluster-config/experiments/actors/service.yaml,
-  ]
+  [../../../cluster-config/experiments/actors/deployment.yaml, ../../../cluster-config/experiments/actors/service.yaml]
 story: [{ image: Deployment/web, to: 'app:2' }]
 faults: { leaderChanges: 1 }
 pods: stepwise
