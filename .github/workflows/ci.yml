@@ -71,7 +71,7 @@ jobs:
           seed=$(date -u +%Y%m%d)
           echo "kontiki sim --search --world $WORLD --seed $seed --minutes 20"
           npm run -s kontiki -- sim --search --world "$WORLD" --seed "$seed" --minutes 20 --json case.json
-      - name: Keep the case, for kontiki sim --replay
+      - name: Keep the case, for kontiki lab replay
         if: failure()
         uses: actions/upload-artifact@v6
         with:

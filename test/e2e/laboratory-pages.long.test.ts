@@ -85,8 +85,8 @@ pageTest('the commands in testing-an-operator.md run and give the output that th
     /<testsuite name="my-operator" tests="5" failures="0" errors="0"/,
   );
   t.regex(
-    await type(t, ['MISTAKE=checks-only-secret npx kontiki lab run findings/*crash*']),
-    /the finding shows again/,
+    await type(t, ['MISTAKE=checks-only-secret npx kontiki lab replay findings/*kill*']),
+    /✘ my-operator: ConfigMap/,
   );
 });
 

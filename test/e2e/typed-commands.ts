@@ -20,7 +20,7 @@ const NOT_RUN: [RegExp, string][] = [
     ? []
     : ([
         [/^kontiki check\b/, 'run by check.test.ts'],
-        [/^kontiki sim /, 'test/sim/command.integration.test.ts has its flags'],
+        [/^kontiki (sim|lab replay) /, 'test/sim/command.integration.test.ts has its flags'],
         [/^kontiki lab init$/, 'test/lab/answers.integration.test.ts has the file that it writes'],
       ] satisfies [RegExp, string][])),
   [/^kontiki sim --tier federation/, 'run by test/sim/sites.sim.test.ts, with another seed'],
@@ -31,7 +31,7 @@ const NOT_RUN: [RegExp, string][] = [
 const FOR_EVER = / -w\b| &$/;
 const FOR_EVER_SECONDS = 2;
 /** Matches commands for which exit code 1 means that the planted bug was found. */
-const FINDS = /^kontiki sim .*(--mutation|--faults|--replay)/;
+const FINDS = /^kontiki (sim .*--mutation|lab replay)/;
 
 /** Returns the commands in a page's fenced blocks, without comments and output. */
 export function linesOf(page: string): string[] {

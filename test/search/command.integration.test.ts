@@ -32,7 +32,7 @@ test.serial(
     const found = await printed('--search', '--world', 'core', '--mutation', 'vote-for-shorter-log', '--json', file);
     t.is(found.code, 1);
     t.regex(found.text, /^ +\d+\. n\d gets from n\d a vote in term \d → leads in term \d/m);
-    t.regex(found.text, /^✘ Leader Completeness: .*\nagain: .* sim --replay .*case\.json$/m);
+    t.regex(found.text, /^✘ Leader Completeness: .*\nagain: .* lab replay .*case\.json$/m);
     const again = await printed('--replay', file);
     t.is(again.code, 1);
     t.true(found.text.includes(again.text));

@@ -20,6 +20,7 @@ import {
   REPLAY_FLAGS,
   STORY_FLAGS,
 } from './run-flags.ts';
+import { labSchemaCommand } from './schema.ts';
 import { LAB_TRACE_FLAGS, labTraceCommand } from './trace.ts';
 import { LAB_INIT_FLAGS, labInitCommand } from './init.ts';
 
@@ -76,6 +77,7 @@ export const LAB_USAGE_FORMS: readonly CommandUsageForm[] = [
     notes: ['Raft exercises: lists them without EXERCISE, and grades the file HAND-IN if it is given'],
   },
   { names: 'init [FILE]', flags: LAB_INIT_FLAGS },
+  { names: 'schema', flags: {}, notes: ['prints the JSON schema of experiments, for completion in an editor'] },
 ];
 
 const TASKS = {
@@ -88,6 +90,7 @@ const TASKS = {
   verify: labVerifyCommand,
   course: labCourseCommand,
   init: labInitCommand,
+  schema: labSchemaCommand,
 };
 
 export async function labCommand(args: string[]): Promise<number> {

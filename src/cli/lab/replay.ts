@@ -13,7 +13,7 @@ import { replaySimCase } from '#src/search/finding.ts';
 import { listRunChecks } from '#src/sim/run-checks.ts';
 import { readConsensusCaseFile, runConsensusCase } from '../sim/consensus.ts';
 import { readSavedSimulationCase } from '../sim/saved-case.ts';
-import { userModulesOf } from '../sim/search.ts';
+import { userModulesOf, readCaseToReplay } from '../sim/search.ts';
 import { runWithWatchdog } from '../sim/watchdog.ts';
 import { loadSimWorld } from '../sim/worlds.ts';
 import { type ParsedFlags, readChoiceFlag, UsageError } from '../usage.ts';
@@ -36,10 +36,14 @@ export async function replayFinding(path: string, flags: ParsedFlags, signal: Ab
   const writer = await VerdictWriter.open(flags);
   if ('target' in saved || (saved['world'] === 'actors' && 'target' in flags.values))
     writer.add(await replayOnNodes(path, saved, { flags, signal }));
-  else if ('world' in saved || 'knobs' in saved) {
-    refuseOtherFlags(flags, Object.keys(VERDICT_FLAGS), 'this finding');
+  else if ('world' in saved || 'knobs' in saved || 'case' in saved) {
+    refuseOtherFlags(
+      flags,
+      [...Object.keys(VERDICT_FLAGS), ...('world' in saved ? ['rules', 'core'] : [])],
+      'this finding',
+    );
     const startedMs = performance.now();
-    const evidence = await ('world' in saved ? replaySearchCase(path) : replayConsensusCase(path));
+    const evidence = await ('world' in saved ? replaySearchCase(path, flags) : replayConsensusCase(path));
     writer.add(
       decideVerdict({
         title: path,
@@ -54,8 +58,8 @@ export async function replayFinding(path: string, flags: ParsedFlags, signal: Ab
 
 type ReplayEvidence = Omit<LabEvidence, 'title' | 'summary' | 'tookMs'>;
 
-async function replaySearchCase(path: string): Promise<ReplayEvidence> {
-  const saved = await readSavedSimulationCase(path);
+async function replaySearchCase(path: string, flags: ParsedFlags): Promise<ReplayEvidence> {
+  const saved = await readCaseToReplay(path, flags);
   const replay = async (): Promise<ReplayEvidence> => {
     const world = await loadSimWorld(saved.world, saved.code);
     const { broken, steps, skipped } = await replaySimCase(world, saved);

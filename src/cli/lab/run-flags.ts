@@ -94,6 +94,8 @@ export const REPLAY_FLAGS = {
     choices: ['simulator', 'local'],
     meaning: 'try the finding of a story or a measurement on simulated nodes, or on real processes',
   },
+  rules: { type: 'string', value: 'FILE', meaning: 'for a finding of sim --search: try these rules instead' },
+  core: { type: 'string', value: 'CORE', meaning: 'for a finding of sim --search: try this core instead' },
   seeds: STORY_FLAGS.seeds,
   workers: MEASUREMENT_FLAGS.workers,
   data: MEASUREMENT_FLAGS.data,

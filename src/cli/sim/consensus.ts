@@ -45,7 +45,7 @@ export async function replayConsensusCaseFile(path: string, write: (value: unkno
   const startedMs = performance.now();
   const result = await runConsensusCase(await readConsensusCaseFile(path));
   console.log(
-    linesOf(result, performance.now() - startedMs, [`again: ${KONTIKI_INVOCATION} sim --faults ${path}`]).join('\n'),
+    linesOf(result, performance.now() - startedMs, [`again: ${KONTIKI_INVOCATION} lab replay ${path}`]).join('\n'),
   );
   await write(result);
   return result.violations.length > 0 ? 1 : 0;

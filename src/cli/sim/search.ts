@@ -111,7 +111,7 @@ export async function simSearchCommand(flags: ParsedFlags): Promise<number> {
   const stories = typeof file === 'string' ? await refusingBadInput(async () => readActorStories(file)) : undefined;
   return await refusingBadInput(() =>
     typeof replay === 'string'
-      ? replayFile(replay, code)
+      ? replayFile(replay, flags)
       : runWithWatchdog(userModulesOf(code, stories), () => searchWorlds(flags, code, stories)),
   );
 }
@@ -359,11 +359,9 @@ async function shrinkAndPrint(
   return smaller ?? found;
 }
 
-/**
- * Replays a saved simulator test case. `given` replaces parts of the code under test, so that a fix can be tried
- * against the test case.
- */
-async function replayFile(path: string, given: CodeUnderTest): Promise<number> {
+/** Reads a saved case. Flags replace parts of its code under test, so that a fix can be tried. Faults: UsageError. */
+export async function readCaseToReplay(path: string, flags: ParsedFlags): ReturnType<typeof readSavedSimulationCase> {
+  const given = codeOf(flags);
   const saved = await readSavedSimulationCase(path);
   const code = { ...saved.code };
   for (const part of REPLACEABLE) {
@@ -372,6 +370,12 @@ async function replayFile(path: string, given: CodeUnderTest): Promise<number> {
       throw new UsageError(`${path} is a case of the world '${saved.world}', which takes no --${part}; leave it out`);
     Object.assign(code, { [part]: given[part] });
   }
+  return { ...saved, code };
+}
+
+/** `sim --replay`, which keeps its own output and exit codes beside `lab replay`. */
+async function replayFile(path: string, flags: ParsedFlags): Promise<number> {
+  const { code, ...saved } = await readCaseToReplay(path, flags);
   return runWithWatchdog(userModulesOf(code, saved.world === 'actors' ? [saved.setup as ActorStory] : []), async () => {
     const [world] = await loaded([saved.world], code);
     const { lines, broken } = await describeSimCase(world!, saved).catch((error: unknown) => {

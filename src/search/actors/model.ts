@@ -284,7 +284,9 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       one ? [[LANE_KINDS[lane]!, one.coverage.report()] as const] : [],
     );
     return {
-      guarantees: this.tally.checks().flatMap(({ name, applied }) => (applied > 0 ? name : [])),
+      guarantees: this.guarantees.filter((rule) =>
+        this.tally.checks().some(({ name, applied }) => name === rule && applied > 0),
+      ),
       models: [...this.tally.models],
       charts: {
         ...Object.fromEntries(charts),

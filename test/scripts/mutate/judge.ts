@@ -112,7 +112,7 @@ function runClean(job: Job, runTrial = run): TrialResult {
   if ('crash' in result) throw new Error(`the search crashes without a mistake: ${result.crash}`);
   if (result.broken === undefined) return result;
   throw new Error(
-    `a guarantee breaks without a mistake: ${result.broken.message}\nsee kontiki sim --replay ${job.casePath}`,
+    `a guarantee breaks without a mistake: ${result.broken.message}\nsee kontiki lab replay ${job.casePath}`,
   );
 }
 

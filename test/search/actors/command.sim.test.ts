@@ -43,8 +43,8 @@ test.serial(
     );
     t.is(code, 0);
     t.regex(text, /^actors: all [\d,]+ states in .*: mine, with any lag and up to 1 leader change$/m);
-    t.regex(text, /^checked: parallelism, completions, status, converges, wakeUps, at most two templates/m);
-    t.regex(text, /^models, not the production code: .*kubelets/m);
+    t.regex(text, /^checked: [^]*parallelism \([\d,]+ states\)[^]*^never applied: restartPolicy/m);
+    t.regex(text, /^models, not the production code: .*the actors' host/m);
     t.regex(text, /Job: \d+ of \d+ taken; never: observing → idle \[isManagedElsewhere\]/);
     t.regex(text, /✔ no guarantee was broken$/);
   },
@@ -125,14 +125,14 @@ test.serial('a wrong story is refused with its field and the fix', async (t) => 
   const withModule = (field: string, code: string): string => `${web}${field}: ${fileWith(code, 'mjs')}`;
   const manifest = readFileSync(join(folder, 'deployment.yaml'), 'utf8');
   const refusals: [string, RegExp][] = [
-    ['', /is empty; a story has 'setup', 'story' and 'faults'/],
-    ['setup: [', /cannot be read: yaml/],
-    ['faults: {}', /'setup' is missing; it must be a list of manifests/],
-    ['setup: none.yaml', /'setup' is "none.yaml", and there is no /],
-    [`${web}faults: { leaderChange: 1 }`, /'faults.leaderChange' is not known.*leaderChanges/],
-    [`${web}without: [fense]`, /'without\[0\]' is "fense"; it must be one of fence, /],
+    ['', /setup: is missing/],
+    ['setup: [', /yaml:1:\d+: /],
+    ['faults: {}', /setup: is missing; it must be a list of manifests/],
+    ['setup: none.yaml', /setup: is 'none.yaml'; there is no such file/],
+    [`${web}faults: { leaderChange: 1 }`, /faults.leaderChange: is not known.*leader-change/],
+    [`${web}without: [fense]`, /without\[0\]: is 'fense'.*; it must be one of fence, /],
     [`${web}waive: [surge]`, /'waive' has 'surge'; the guarantees are maxSurge, /],
-    [`${web}story: [{ scale: web, replicas: 1 }]`, /'story\[0\].scale' is "web"; it must be a kind and a name/],
+    [`${web}story: [{ scale: web, replicas: 1 }]`, /story\[0\].scale: is 'web'; it must be Kind\/name/],
     [`${web}story: [{ delete: Deployment/api }]`, /step 1 \(deletes Deployment\/api\): there is no such object/],
     [`${web}story: [{ undo: Deployment/web }]`, /there is no earlier template/],
     [`${web}story: [{ patch: Deployment/web, with: { spec: { replicas: -1 } } }]`, /step 1 .*spec.replicas/],

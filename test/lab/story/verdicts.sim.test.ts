@@ -1,0 +1,66 @@
+/** What the verdict on a story claims, on the search and on simulated nodes. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import test from 'ava';
+import { fileWith, folder, invariantsWith, lab, removeFolder } from './play.ts';
+
+test.after.always(removeFolder);
+
+const TARGETS = { exhaustive: [], simulator: ['--target', 'simulator', '--seeds', '1'] };
+const ROLLOUT = { story: [{ apply: 'one-pod.yaml' }, { image: 'deploy/web', to: 'app:2' }], exhaustive: { lag: 0 } };
+/** Scales the old ReplicaSets to 0 at once. */
+const HASTY = `
+const steps = ({ event }) => event.facts.old.filter(({ spec }) => spec.replicas > 0).map(({ metadata, spec }) => ({ name: metadata.name, from: spec.replicas, to: 0 }));
+export default { Deployment: { guards: { canScaleDownOld: (now) => steps(now).length > 0 }, actions: { scaleDownOld: (now) => ({ kind: 'scaleReplicaSets', steps: steps(now) }) } } };`;
+
+for (const [target, flags] of Object.entries(TARGETS)) {
+  test.serial(
+    `${target}: a Deployment that a step has created must stay available, and the finding replays`,
+    async (t) => {
+      t.timeout(300_000);
+      const story = { ...ROLLOUT, lifecycle: fileWith(HASTY, 'mjs') };
+      const found = await lab('run', fileWith(story), ...flags);
+      t.regex(found.text, /cause: "maxUnavailable of Deployment\/web"/);
+      const again = await lab('replay', found.finding);
+      const stepsOf = (text: string) => text.match(/^ +\d+\. .*/gm);
+      t.deepEqual([found.code, again.code, stepsOf(again.text)], [1, 1, stepsOf(found.text)]);
+
+      const invariants = invariantsWith(
+        "old: ({ pods }) => !pods.some(({ spec, status }) => spec.containers[0].image === 'app:2' && status?.phase === 'Running')",
+      );
+      const next = await lab('run', fileWith({ ...story, invariants, accept: ['maxUnavailable of *'] }), ...flags);
+      t.regex(next.text, /^✘ .*: old: /);
+    },
+  );
+
+  test.serial(`${target}: an answer that is not understood is a mistake, also in the reports`, async (t) => {
+    const report = join(folder, 'report.xml');
+    const story = fileWith({ ...ROLLOUT, invariants: invariantsWith('async late() { throw new Error(); }') });
+    t.like(await lab('run', story, '--junit', report, ...flags), { code: 2 });
+    t.regex(readFileSync(report, 'utf8'), /<error message="the invariant 'late' returned no verdict/);
+  });
+}
+
+test.serial('a guarantee is not claimed for an object that it never applied to', async (t) => {
+  const story = { setup: 'statefulset.yaml', story: [{ apply: 'one-pod.yaml' }], exhaustive: { lag: 0 } };
+  t.regex((await lab('run', fileWith(story))).text, /^✔[^]*never applied:[^]*maxUnavailable of Deployment\/web/);
+  t.like(await lab('run', fileWith({ ...story, require: ['maxUnavailable'] })), { code: 3 });
+});
+
+test.serial('a fault that cannot happen, and a search that is cut off, are not judged', async (t) => {
+  const idle = await lab('run', fileWith({ setup: 'service.yaml', faults: ['container-crash'] }));
+  t.regex(idle.text, /not judged: no container crash could happen/);
+  const cut = await lab('run', fileWith({ ...ROLLOUT, exhaustive: { lag: 0, maxPods: 1 } }));
+  t.regex(cut.text, /not judged: only .* maxPods has cut off/);
+  t.deepEqual([idle.code, cut.code], [3, 3]);
+});
+
+test.serial('lab replay takes the saved findings of the search and of nodes, and nothing else', async (t) => {
+  const replay = (name: string, ...flags: string[]) =>
+    lab('replay', join(import.meta.dirname, '../..', name), ...flags);
+  t.regex((await replay('fixtures/actors-case-1.json')).text, /^✘ .*parallelism: /);
+  t.regex((await replay('fixtures/story-run-1.json')).text, /^✘ .*waits: /);
+  t.like(await replay('search/cases/cut-raises-term.json'), { code: 1 });
+  t.like(await replay('sim/transcripts/no-dedup.json'), { code: 1 });
+  await t.throwsAsync(replay('fixtures/one-order.yaml'), { message: /is no finding/ });
+});

@@ -1,0 +1,92 @@
+/**
+ * Generates the JSON schema of experiments from their readers. A reader names every field and choice that it knows, also
+ * those that a file leaves out, so it is enough to record its calls while it reads files that have each kind of list.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { mock } from 'node:test';
+import { PROGRAM_ROOT } from '#src/cli/bundles.ts';
+import { EXPERIMENT_KINDS, experimentKindOf } from '#src/cli/lab/file.ts';
+import { YamlField } from '#src/lab/fields.ts';
+import { STORY_ENGINES, STORY_TARGETS } from '#src/lab/story/engines.ts';
+import { listExperimentFiles, readAnyExperiment } from './experiment-files.ts';
+
+export interface Schema {
+  title?: string;
+  description?: string;
+  required?: string[];
+  properties?: Record<string, Schema>;
+  items?: Schema;
+  /** Not `enum`, because many choices depend on the rest of the file. */
+  examples?: unknown[];
+}
+
+/** These take the names of a file's own variants, members and sites. */
+const OWN_NAMES = /^expect.*\.(variant|lessThan|moreThan)$|^network\.links/;
+
+const NOTES = {
+  fields(schema: Schema, known: string[]) {
+    for (const name of known) (schema.properties ??= {})[name] ??= {};
+  },
+  choice: (schema: Schema, choices: string[]) =>
+    (schema.examples = [...new Set([...(schema.examples ?? []), ...choices])]),
+  flag: (schema: Schema) => (schema.examples = [true, false]),
+  number: (schema: Schema) => (schema.description = 'a number'),
+  duration: (schema: Schema) => (schema.description = 'a time with its unit, as 500ms or 2s'),
+};
+
+export function generateExperimentSchema(): { $schema: string; anyOf: Schema[] } {
+  const roots = Object.fromEntries(
+    Object.entries(EXPERIMENT_KINDS).map(([kind, title]): [string, Schema] => [kind, { title }]),
+  );
+  const spies = Object.entries(NOTES).map(([method, note]) => ({
+    note,
+    spy: mock.method(YamlField.prototype, method as 'fields').mock,
+  }));
+  try {
+    for (const path of ['cluster-config/experiments', 'test/lab/story'].flatMap((folder) =>
+      listExperimentFiles(join(PROGRAM_ROOT, folder)),
+    )) {
+      readAnyExperiment(path);
+      const root = roots[experimentKindOf(readFileSync(path, 'utf8'))]!;
+      for (const { note, spy } of spies) {
+        for (const call of spy.calls) {
+          const { name } = call.this as YamlField;
+          const schema = note === NOTES.choice && OWN_NAMES.test(name) ? undefined : schemaAt(root, name);
+          if (schema !== undefined) note(schema, call.arguments[0] as string[]);
+        }
+        spy.resetCalls();
+      }
+    }
+  } finally {
+    mock.restoreAll();
+  }
+  const { story, controller, application, measurement } = roots as Record<keyof typeof EXPERIMENT_KINDS, Schema>;
+  // All kinds share the reader of steps.
+  for (const other of [story, measurement])
+    if (other.properties?.['story']) other.properties['story'] = controller.properties!['story']!;
+  const anyOf = [
+    measurement,
+    withFields(
+      story,
+      STORY_TARGETS.flatMap((target) => STORY_ENGINES[target].fields),
+    ),
+    { ...withFields(controller, STORY_ENGINES.controller.fields), required: ['controller'] },
+    { ...application, required: ['application'] },
+  ];
+  return { $schema: 'http://json-schema.org/draft-07/schema#', anyOf };
+}
+
+const withFields = (schema: Schema, names: readonly string[]): Schema => ({
+  ...schema,
+  properties: Object.fromEntries(Object.entries(schema.properties!).filter(([name]) => names.includes(name))),
+});
+
+/** Returns undefined below a name that the file has chosen, such as a variant's. */
+function schemaAt(root: Schema, name: string): Schema | undefined {
+  const keys = name.split(/\.|(?=\[)/).filter((key) => key !== '');
+  return keys.reduce<Schema | undefined>(
+    (schema, key) => (schema && key.startsWith('[') ? (schema.items ??= {}) : schema?.properties?.[key]),
+    root,
+  );
+}
