@@ -18,6 +18,7 @@ import {
   SAFETY_RUN_TIERS,
   type SafetyRunSpec,
   type SchedulerWorkloadSpec,
+  hasRequests,
 } from './experiment.ts';
 import { FieldEffects } from './field-effects.ts';
 import { type YamlField, YamlSource } from './fields.ts';
@@ -159,6 +160,14 @@ function worldFrom(
     warmupMs: top.warmup.duration(warmupFor(variants), { maxMs: DURATION_MS_MAX }),
     durationMs,
   };
+  // In the tier `nodes`, it also names the member that gets the writes of the workload.
+  const via = top.load.entries().get('via');
+  if (via !== undefined)
+    effects.note(
+      via,
+      tier === 'nodes' || hasRequests(world.load),
+      "is for requests, and there are none; set 'writesPerSecond'",
+    );
   const requests = ((world.load.writesPerSecond + world.load.readsPerSecond) * world.durationMs) / 1000;
   if (requests > EXPERIMENT_RUN_REQUESTS_MAX)
     top.load.fail(
@@ -269,11 +278,11 @@ function loadOf(field: YamlField, names: readonly string[], effects: FieldEffect
   const rate = { min: 0, max: 100_000 };
   const writesPerSecond = load.writesPerSecond.number(0, rate);
   const readsPerSecond = load.readsPerSecond.number(0, rate);
-  const [writes, reads] = [writesPerSecond + writers > 0, readsPerSecond + readers > 0];
+  const writes = writesPerSecond + writers > 0;
+  const reads = readsPerSecond + readers > 0;
   effects.note(load.reads, reads, "is for reads, and there are none; set 'readsPerSecond' or 'readers'");
   effects.note(load.valueBytes, writes, "is for writes, and there are none; set 'writesPerSecond' or 'writers'");
-  for (const one of [load.keys, load.via])
-    effects.note(one, writes || reads, "is for requests, and there are none; set 'writesPerSecond'");
+  effects.note(load.keys, writes || reads, "is for requests, and there are none; set 'writesPerSecond'");
   return {
     writesPerSecond,
     readsPerSecond,
