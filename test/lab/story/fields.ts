@@ -151,7 +151,7 @@ export function testFieldsOn(engine: Engine, flags: () => string[]): void {
   for (const name of namesOfAnyEngine('faults')) {
     // A story passes only if each fault that it names has happened.
     const [fields, printed] = (engine === 'controller' ? undefined : FAULTS[name]) ?? [
-      { story: [...STORY.story, { delete: 'deploy/web' }] },
+      engine === 'controller' ? { story: [...STORY.story, { delete: 'deploy/web' }] } : { exhaustive: { lag: 0 } },
       /^✔/m,
     ];
     testProbe('faults', name, [{ ...fields, faults: [name] }, printed]);
