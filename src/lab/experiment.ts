@@ -9,6 +9,7 @@
 import type { ConsensusCoreChoice } from '#src/sim/cores/core.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { RunCheckCounts } from '#src/sim/run-checks.ts';
+import type { StepOf, StoryStep } from '#src/sim/story/steps.ts';
 import type { RunTimeline } from './timeline-data.ts';
 import type { Waterfall } from './waterfall/waterfall.ts';
 import type { WorkCosts } from '#src/sim/work-costs.ts';
@@ -37,6 +38,8 @@ export interface ExperimentWorld {
     burst?: number;
     waterfall?: true;
   };
+  /** The user's own manifests and steps, which then take the place of `pods`. */
+  story?: MeasuredStorySpec;
   /** The workload of the 'scheduler' tier. */
   workload?: SchedulerWorkloadSpec;
   /** The number of voters, which are named n1 to n9. */
@@ -56,6 +59,11 @@ export interface ExperimentWorld {
   warmupMs: number;
   /** The length of the measured period. */
   durationMs: number;
+}
+
+export interface MeasuredStorySpec {
+  setup: StepOf<'apply'>['objects'];
+  steps: readonly StoryStep[];
 }
 
 /** Delay and loss in one direction between two members, or two sites. */

@@ -16,7 +16,7 @@ export function failedRunOutcome(
 export function outcomeOfThrownError(run: ExperimentRun, error: unknown): ExperimentRunOutcome {
   if (!isFault(error))
     return failedRunOutcome(run, 'not-started', (error instanceof Error && error.stack) || errorMessageOf(error));
-  if (['LAB_RULES', 'LAB_LIFECYCLE', 'LAB_WORKLOAD'].includes(error.code))
+  if (['LAB_RULES', 'LAB_LIFECYCLE', 'LAB_WORKLOAD', 'LAB_STORY'].includes(error.code))
     return { ...failedRunOutcome(run, 'broken-rule', error.message), isMistake: true };
   return failedRunOutcome(run, error.code === 'LAB_CORE' ? 'broken-rule' : 'not-started', error.message);
 }

@@ -87,6 +87,10 @@ function examineVariant(results: ExperimentResults, variant: LabVariant) {
       ? `${name}: faults[${entry}] (${kinds.join(' or ')}) has acted in no run: it found no victim, or nothing that it concerns`
       : [],
   );
+  if (timed.length > 0 && timed.every(({ values }) => (values['unfinishedSteps'] ?? 0) > 0))
+    idle.push(
+      `${name}: no run has finished its 'story'; raise 'duration', or say with a 'wait' when a change is complete`,
+    );
   return {
     name,
     measured: disqualifying === undefined ? timed : [],

@@ -113,6 +113,16 @@ export const EXPERIMENT_MEASURES: Readonly<Record<string, MeasureDefinition>> = 
     unit: '',
     meaning: 'starts that had not finished at the end',
   },
+  stepMs: {
+    label: 'Duration of a step',
+    unit: 'ms',
+    meaning: "from a change in 'story' until all workloads have converged, each time",
+  },
+  unfinishedSteps: {
+    label: 'Unfinished steps per run',
+    unit: '',
+    meaning: "steps of 'story' that had not finished at the end",
+  },
   firstTrafficMs: {
     label: "Time to a Pod's first traffic",
     unit: 'ms',
@@ -197,12 +207,12 @@ export const MEASURE_NEEDS: Readonly<Record<string, string>> = Object.fromEntrie
   ...needing("a 'load' with writes, in the simulator", 'messagesPerWrite bytesPerWrite'),
   ...needing("a 'load' with writes, and either 'work' or real nodes on Linux", 'workPerWriteMs'),
   ...needing('a tier with faults', 'idleFaults'),
-  ...needing("a Pod that is lost, in 'tier: nodes' or 'tier: federation' of the simulator", 'replacedMs'),
+  ...needing("one of 'pods' that is lost, in 'tier: nodes' or 'tier: federation' of the simulator", 'replacedMs'),
   ...needing(
-    "'tier: nodes' or 'tier: federation', in the simulator",
+    "'pods' in 'tier: nodes' or 'tier: federation', in the simulator",
     'lostPods mostLostPods missingPodSeconds doubledPods',
   ),
-  ...needing("'tier: nodes', in the simulator", 'freeNodes createdPods excessPods'),
+  ...needing("'pods' in 'tier: nodes', in the simulator", 'freeNodes createdPods excessPods'),
   ...needing("'pods.rollouts' in 'tier: nodes'", 'rolloutMs unfinishedRollouts'),
   ...needing("'pods.starts' in 'tier: nodes', with the room and the time to finish", 'podStartMs unfinishedStarts'),
   ...needing(
@@ -213,6 +223,7 @@ export const MEASURE_NEEDS: Readonly<Record<string, string>> = Object.fromEntrie
   ...needing("'pods.quota' in 'tier: nodes', in the simulator", 'refusedCreates'),
   ...needing("'tier: scheduler'", 'gpuAllocated gpuFragments cpuAllocated memoryAllocated unplacedPods'),
   ...needing("'tier: scheduler' with 'order: arrival'", 'waitS'),
+  ...needing("a 'story' in 'tier: nodes', with the time to finish", 'stepMs unfinishedSteps'),
   ...needing('--target local', 'busy'),
 ]);
 

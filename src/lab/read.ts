@@ -52,6 +52,8 @@ const WORLD_FIELDS = [
   'leader',
   'sites',
   'pods',
+  'setup',
+  'story',
   'workload',
   'network',
   'disk',
@@ -144,8 +146,12 @@ function worldFrom(
   const nodes = [...names, ...agentNames({ agents })];
   const work = workOf(top.work);
   const durationMs = top.duration.duration(DEFAULT_DURATION_MS, { minMs: 1, maxMs: DURATION_MS_MAX });
+  const story = top.setup.isGiven || top.story.isGiven ? subject.readStory?.(top) : undefined;
+  if (story !== undefined && top.pods.hasFields)
+    top.pods.refuse("is the built-in workload, which 'setup' and 'story' replace; leave it out");
   const world: ExperimentWorld = {
     tier,
+    ...(story && { story }),
     pods: podsOf(top.pods, tier),
     members,
     ...(agents > 0 && { agents }),

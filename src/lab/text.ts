@@ -159,6 +159,9 @@ function notesOn(results: ExperimentResults, name: string): string[] {
     ...(unfinished + unrolled > 0
       ? [`! ${name}: rollouts and starts that had not finished, which are in no mean: ${unfinished + unrolled}`]
       : []),
+    ...(sum('unfinishedSteps') > 0
+      ? [`! ${name}: steps that had not finished, which are in no mean: ${sum('unfinishedSteps')}`]
+      : []),
     ...(unfollowed > 0
       ? [`! ${name}: new Pods and rollouts without a waterfall, which are in no mean: ${unfollowed}`]
       : []),

@@ -1,5 +1,5 @@
 /** The capabilities of the code under test, and which fields of an experiment's file belong to which tier. */
-import { EXPERIMENT_FAULTS, type ExperimentWorld } from './experiment.ts';
+import { EXPERIMENT_FAULTS, type ExperimentWorld, type MeasuredStorySpec } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { YamlField } from './fields.ts';
 
@@ -31,6 +31,8 @@ export interface LabCapabilities {
   locate: (path: string) => string | undefined;
   /** Reads a file at a path returned by `locate`. If this is absent, an experiment cannot use data files. */
   read?: (path: string) => string;
+  /** If this is absent, an experiment cannot have a story. */
+  readStory?: (fields: Record<'setup' | 'story', YamlField>) => MeasuredStorySpec;
 }
 
 /** The experiment tiers to which each field of an experiment's file belongs. An unlisted field belongs to all tiers. */
@@ -43,6 +45,8 @@ const FIELDS = {
   faults: ['consensus', 'nodes', 'federation'],
   warmup: ['consensus', 'nodes', 'federation'],
   duration: ['consensus', 'nodes', 'federation'],
+  setup: ['nodes'],
+  story: ['nodes'],
   sites: ['federation'],
   pods: ['nodes', 'federation'],
   network: ['consensus', 'nodes', 'federation'],

@@ -87,25 +87,21 @@ serially('a store that syncs its two claims in the wrong order fails, and in the
     /^✘ experiment, index-first: after the cut at flush \d+ of \d+, during the write of 1, .*'read' fails/m,
   );
   t.regex(stdout, /^ +1 \(claim index\) is new, with 0 bytes$/m);
-  t.true(stdout.includes(`--state ${kept()} --hold\n`));
+  t.true(stdout.includes(`lab replay ${kept()} --hold\n`));
   t.is(code, 1);
   t.is(readFileSync(at('junit.xml'), 'utf8').match(/<failure /g)?.length, 1);
   t.regex(readFileSync(at('report.html'), 'utf8'), /✘ experiment, index-first: [^]*1 \(claim index\) is new/);
 });
 
+serially('the kept state shows its finding again', async (t) => {
+  t.timeout(200_000);
+  const { code, stdout } = await lab.tool('lab', 'replay', kept());
+  t.is(code, 1, stdout);
+});
+
 serially('one command starts the Pod on the kept state, and Ctrl-C removes its cluster', async (t) => {
   t.timeout(200_000);
-  const held = background(
-    lab,
-    process.execPath,
-    MAIN,
-    'lab',
-    'run',
-    at('experiment.yaml'),
-    '--state',
-    kept(),
-    '--hold',
-  );
+  const held = background(lab, process.execPath, MAIN, 'lab', 'replay', kept(), '--hold');
   t.teardown(held.stop);
   await eventually('the Pod is held', 120_000, () => Promise.resolve(held.output().includes('Ctrl-C')));
   const [, kubeconfig = ''] = /KUBECONFIG=(\S+)/.exec(held.output()) ?? [];

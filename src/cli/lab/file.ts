@@ -15,7 +15,9 @@ import { readExperiment } from '#src/lab/read.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import { FULL_NODE_SIM_FAULTS } from '#src/lab/simulated/nodes/faults.ts';
 import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
-import type { StoryFiles } from '#src/lab/story/read-manifests.ts';
+import { withNamespacesOfManifests } from '#src/lab/story/former-forms.ts';
+import { type StoryFiles, readManifests } from '#src/lab/story/read-manifests.ts';
+import { readSteps } from '#src/lab/story/read-steps.ts';
 import { SITE_FAULTS } from '#src/sim/sites/site-faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
@@ -86,6 +88,15 @@ export function parseExperimentText(path: string, text: string, onFile?: (path: 
     nodeFaults: [...FULL_NODE_SIM_FAULTS, 'split', 'bridge'],
     siteFaults: [...SITE_FAULTS, 'split', 'bridge'],
     locate,
+    readStory(fields) {
+      const read = (file: string): string => {
+        onFile?.(file);
+        return readExperimentFileText(file);
+      };
+      const reading = { engine: 'measurement', files: { ...storyFilesBeside(path), read } } as const;
+      const setup = readManifests(fields.setup, reading);
+      return { setup, steps: withNamespacesOfManifests(setup, readSteps(fields.story, reading)) };
+    },
     read: readExperimentFileText,
   });
 }

@@ -27,18 +27,24 @@ const folderOf = (flags: ParsedFlags): string => readTextFlag(flags, 'findings',
 
 export const replayCommandOf = (path: string): string => `${KONTIKI_INVOCATION} lab replay ${quoteShellWord(path)}`;
 
-/** Writes a file below `--findings` whose name is made of `words`, and returns its path. Faults: UsageError. */
-export async function saveFinding(
+/** Returns the path below `--findings` whose name is made of `words`, without an extension. */
+export function findingPathOf(flags: ParsedFlags, words: readonly (string | number)[]): string {
+  const name = words.map((word) => String(word).slice(0, NAME_PART_MAX)).join('-');
+  return join(folderOf(flags), name.replace(/[^\w-]+/g, '-'));
+}
+
+export const saveFinding = (
   flags: ParsedFlags,
   words: readonly (string | number)[],
   content: object,
-): Promise<string> {
-  const folder = folderOf(flags);
+): Promise<string> => writeFindingFile(`${findingPathOf(flags, words)}.json`, content);
+
+/** Returns `path`. Faults: UsageError. */
+export async function writeFindingFile(path: string, content: object): Promise<string> {
+  const folder = dirname(path);
   await mkdir(folder, { recursive: true }).catch((error: unknown) => {
     throw new UsageError(`--findings ${folder} cannot be made: ${errorMessageOf(error)}`);
   });
-  const name = words.map((word) => String(word).slice(0, NAME_PART_MAX)).join('-');
-  const path = join(folder, `${name.replace(/[^\w-]+/g, '-')}.json`);
   await writeOutputFile(path, `${JSON.stringify(content, undefined, 2)}\n`);
   return path;
 }

@@ -170,7 +170,7 @@ export async function runExperimentLocally(
       else if (lapse !== undefined && outcome.ending !== 'unsafe') record(failedRunOutcome(run, 'not-started', lapse));
       else record(withTimelineOfFirstSeed(outcome, experiment));
       // The next seed then gets a new cluster.
-      if (outcomes.at(-1)!.ending !== 'measured') playing = undefined;
+      if (outcomes.at(-1)!.ending !== 'measured' || run.world.story !== undefined) playing = undefined;
     }
   };
   try {
@@ -214,10 +214,14 @@ async function startFor(
 }
 
 /** With Pods, real nodes get the times of an installed node, as simulated ones have. A local cluster's are shorter. */
-function configOf({ tier }: ExperimentWorld, { settings }: LabVariant): object {
+function configOf({ tier, story }: ExperimentWorld, { settings }: LabVariant): object {
   const { leaseRenewMs, nodeGraceMs, podEvictionMs } = KUBERNETES_DEFAULT_TIMINGS;
+  // A story's images need the machine's container engine.
   return tier === 'nodes'
-    ? { times: { leaseRenewMs, nodeGraceMs, podEvictionMs, ...nodeTimesOfVariant(settings) } }
+    ? {
+        ...(story && { runtime: undefined }),
+        times: { leaseRenewMs, nodeGraceMs, podEvictionMs, ...nodeTimesOfVariant(settings) },
+      }
     : {};
 }
 

@@ -5,10 +5,10 @@ import { checkExpectations } from '#src/lab/results.ts';
 import { decideVerdict } from '#src/lab/verdict/verdict.ts';
 import { type ParsedFlags, UsageError } from '../usage.ts';
 import { loadExperimentFile } from './file.ts';
-import { refuseIdleFlags } from './idle-flags.ts';
+import { replayCommandOf } from './finding-files.ts';
 import { measurementReportOf, playMeasurement } from './measurement.ts';
-import { MEASUREMENT_FLAGS } from './run-flags.ts';
-import { readRunFinding, replayCommandOf, type SavedRunFinding } from './saved-finding.ts';
+import { MEASUREMENT_FLAGS, refuseOtherFlags } from './run-flags.ts';
+import { readRunFinding, type SavedRunFinding } from './saved-finding.ts';
 import { VerdictWriter } from './verdict-writer.ts';
 
 const TAKEN_FLAGS = ['json', 'junit', 'html', 'quiet', 'workers', 'data', 'port', 'target'];
@@ -21,11 +21,7 @@ export async function replayMeasurementFinding(
 ): Promise<number | undefined> {
   const saved = readRunFinding(path);
   if (saved === undefined || saved.engine === 'application' || saved.engine === 'crash-states') return undefined;
-  refuseIdleFlags(
-    flags,
-    Object.keys(flags.values).filter((name) => !TAKEN_FLAGS.includes(name)),
-    'is not for a finding of a measurement; leave it out',
-  );
+  refuseOtherFlags(flags, TAKEN_FLAGS, 'this finding');
   const experiment = narrowedTo(saved, await loadExperimentFile(saved.experiment));
   const writer = await VerdictWriter.open(flags);
   const values = { target: saved.engine === 'local' ? 'local' : 'simulator', ...flags.values };

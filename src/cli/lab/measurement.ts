@@ -1,7 +1,7 @@
 /** `kontiki lab run` and `lab compare` for an experiment that measures variants of Kontiki. */
 import { addAbortListener } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import { basename, resolve, join } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { ExperimentCampaign, worldAndVariantOf } from '#src/lab/campaign.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { causeOfFailedRun, isAcceptedFailure } from '#src/lab/failed-runs.ts';
@@ -33,11 +33,12 @@ import { recordExperimentProvenance } from './archive.ts';
 import { EarlyEnd, SIGNALLED } from './early-end.ts';
 import { loadExperimentFile } from './file.ts';
 import { prepareFigureOutput, writeFigures } from './figures.ts';
+import { findingPathOf, replayCommandOf } from './finding-files.ts';
 import { prepareHistoryFolder } from './history.ts';
-import { refuseIdleFlags } from './idle-flags.ts';
 import { runExperimentLocally } from './local.ts';
-import { findingFileNameOf, replayCommandOf, writeRunFinding } from './saved-finding.ts';
-import { VERDICT_FLAGS, VerdictWriter } from './verdict-writer.ts';
+import { refuseIdleFlags } from './run-flags.ts';
+import { writeRunFinding } from './saved-finding.ts';
+import { VerdictWriter } from './verdict-writer.ts';
 import { runCampaignOnWorkers, shrinkFailingRunInWorker } from './workers.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { KONTIKI_VERSION } from '#src/node/version.ts';
@@ -59,9 +60,7 @@ export async function measurementCommand(
   const results = await playMeasurement(experiment, { path, flags, signal: stop.signal });
   if (!stop.signal.aborted && results.origin?.target !== 'local') results.cases = await casesOf(results);
   printTables(results, writer, compares);
-  writer.add(
-    await withSavedFindings(results, { path, folder: readTextFlag(flags, 'findings', VERDICT_FLAGS.findings.default) }),
-  );
+  writer.add(await withSavedFindings(results, { path, flags }));
   const again = `${KONTIKI_INVOCATION} lab ${compares ? 'compare' : 'run'} ${quoteShellWord(path)}${seedsOf(results)}`;
   const code = await writer.finish(measurementReportOf(results, again));
   if (figures !== undefined) await writeFigures(results, figures);
@@ -74,7 +73,7 @@ export async function measurementCommand(
 /** Returns the verdict, with the command that replays each open finding. Its outcome does not depend on the saving. */
 async function withSavedFindings(
   results: ExperimentResults,
-  { path, folder }: { path: string; folder: string },
+  { path, flags }: { path: string; flags: ParsedFlags },
 ): Promise<LabVerdict> {
   const { experiment, outcomes, origin } = results;
   const verdict = judgeMeasurement(results);
@@ -86,7 +85,7 @@ async function withSavedFindings(
     const { first, count } = experiment.seeds;
     const played = run === undefined ? { seed: first, seeds: count } : { seed: run.seed, worldHash: run.worldHash };
     const engine = run?.isHunt ? 'safety' : origin!.target;
-    const file = join(folder, `${findingFileNameOf([experiment.name, variant, `${at + 1}`])}.json`);
+    const file = `${findingPathOf(flags, [experiment.name, variant, at + 1])}.json`;
     const hasSteps = run?.traceHash && engine === 'simulator' && ['consensus', 'nodes'].includes(experiment.world.tier);
     const steps = `step by step: ${KONTIKI_INVOCATION} lab trace ${quoteShellWord(path)} --seed ${played.seed} --variant ${quoteShellWord(variant)}`;
     try {

@@ -103,8 +103,14 @@ export const REPLAY_FLAGS = {
   ...VERDICT_FLAGS,
 } as const;
 
-/** Refuses each given flag that is not `taken`, since it would have no effect. Faults: UsageError. */
-export function refuseOtherFlags({ values }: ParsedFlags, taken: readonly string[], subject: string): void {
-  const other = Object.keys(values).find((name) => !taken.includes(name));
-  if (other !== undefined) throw new UsageError(`--${other} is not for ${subject}; leave it out`);
+/** Refuses the named flags, which would have no effect. Faults: UsageError. */
+export function refuseIdleFlags({ values }: ParsedFlags, names: readonly string[], why: string): void {
+  const name = names.find((one) => values[one] !== undefined);
+  if (name !== undefined) throw new UsageError(`--${name} ${why}`);
+}
+
+/** Refuses all flags but those that are `taken`. */
+export function refuseOtherFlags(flags: ParsedFlags, taken: readonly string[], subject: string): void {
+  const others = Object.keys(flags.values).filter((name) => !taken.includes(name));
+  refuseIdleFlags(flags, others, `is not for ${subject}; leave it out`);
 }

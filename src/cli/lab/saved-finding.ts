@@ -1,6 +1,5 @@
 /** The file from which `lab replay` plays a finding of a measurement or an application. It names the experiment, so a fix shows. */
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { mkdir } from 'node:fs/promises';
 import { dirname, relative, resolve } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
@@ -10,9 +9,8 @@ import {
   optionalValidator,
   stringValidator,
 } from '#src/base/validators.ts';
-import { writeOutputFile } from '#src/host/output-file.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
-import { quoteShellWord, UsageError } from '../usage.ts';
+import { UsageError } from '../usage.ts';
+import { writeFindingFile } from './finding-files.ts';
 
 const FORMAT = 'kontiki-run-finding-1';
 
@@ -43,18 +41,8 @@ const FINDING = objectValidator({
   times: optionalValidator(integerRangeValidator(1)),
 });
 
-export const replayCommandOf = (path: string): string => `${KONTIKI_INVOCATION} lab replay ${quoteShellWord(path)}`;
-export const findingFileNameOf = (words: readonly string[]): string =>
-  words
-    .join('-')
-    .replaceAll(/[^\w.-]+|^\./g, '_')
-    .slice(-200);
-
-export async function writeRunFinding(path: string, finding: SavedRunFinding): Promise<void> {
-  await mkdir(dirname(path), { recursive: true });
-  const content = { format: FORMAT, ...finding, experiment: relative(dirname(path), finding.experiment) };
-  await writeOutputFile(path, `${JSON.stringify(content, undefined, 2)}\n`);
-}
+export const writeRunFinding = (path: string, finding: SavedRunFinding): Promise<string> =>
+  writeFindingFile(path, { format: FORMAT, ...finding, experiment: relative(dirname(path), finding.experiment) });
 
 /** Returns undefined if there is no file of this format. Faults: UsageError. */
 export function readRunFinding(path: string): SavedRunFinding | undefined {

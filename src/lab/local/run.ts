@@ -7,6 +7,7 @@ import { desiredVoterCount } from '#src/cluster/voters.ts';
 import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
 import type { ApiLoadGenerator } from '#src/lab/simulated/api-load.ts';
 import { DeploymentClient } from '#src/lab/simulated/deployment.ts';
+import { MeasuredStory } from '#src/lab/story/measured-story.ts';
 import { FaultInjector } from '#src/sim/fault-injector.ts';
 import { WaterfallMeter, withWaterfalls, type WaterfallMeasures } from '#src/lab/simulated/waterfall-meter.ts';
 import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';
@@ -53,8 +54,15 @@ export async function playLocalRun(run: ExperimentRun, ports: LocalRunPorts): Pr
   if (world.leader !== undefined) await cluster.handOverTo(world.leader);
   const { load } = clients;
   const waterfall = world.pods.waterfall && new WaterfallMeter(ports.stepClockMs);
+  const story = world.story && new MeasuredStory(clients.api, world);
+  await story?.setUp().catch(story.fail);
+  const requireSoundStory = (): void => {
+    if (story?.failure !== undefined) throw story.failure;
+  };
+  requireSoundStory();
   const deployment =
-    world.tier === 'nodes' ? await deploy(waterfall?.api(clients.api) ?? clients.api, world, clock) : undefined;
+    story ??
+    (world.tier === 'nodes' ? await deploy(waterfall?.api(clients.api) ?? clients.api, world, clock) : undefined);
   if (world.tier === 'nodes' && deployment === undefined)
     return failedRunOutcome(run, 'not-started', `the Pods were not available within ${PODS_READY_MS / 1000} s`);
   await clients.api.wait(world.warmupMs);
@@ -81,6 +89,7 @@ export async function playLocalRun(run: ExperimentRun, ports: LocalRunPorts): Pr
   const ways = waterfall && (await ports.measureWaterfalls(waterfall));
   const pods = deployment && withWaterfalls(deployment.measures(), ways);
   await writeHistory?.();
+  if (violations.length === 0) requireSoundStory();
   const electionMs = Number(variant.settings['electionMs'] ?? ports.configuredElectionMs());
   const { leaders, failovers, unseatings, gaps, elections } = deriveLeadershipHistory({
     notes: ports.readRoleChanges(startedMs),

@@ -13,7 +13,8 @@ import { FederationInvariantChecks } from '#src/sim/sites/rules.ts';
 import { SimFederationUsers } from '#src/sim/sites/users.ts';
 import { type SimSite, SimSites } from '#src/sim/sites/sites.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
-import { endingOfFullNodeRun, PODS_DO_NOT_RUN } from './nodes-run.ts';
+import { endingOfFullNodeRun } from './nodes-run.ts';
+import { PODS_DO_NOT_RUN } from './nodes/workloads.ts';
 import { type PodMeterNodes, RunningPodMeter } from './running-pods.ts';
 import { createSiteFaultTarget } from './site-target.ts';
 

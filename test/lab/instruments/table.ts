@@ -81,6 +81,12 @@ const LOST_NODE = { faults: [{ at: '0s', power: 'n3', for: '9s' }], duration: '6
 const BEHIND = { faults: [{ at: '0s', isolate: 'n2', for: '1500ms' }], duration: '3s' };
 const DOWN = { faults: [{ at: '0s', kill: 'n2', for: '2500ms' }], duration: '4s' };
 const QUICK_NODES = { leaseRenewMs: 400, nodeGraceMs: 2000, podEvictionMs: 1000 };
+const POD = {
+  apiVersion: 'v1',
+  kind: 'Pod',
+  metadata: { name: 'a' },
+  spec: { containers: [{ name: 'a', image: 'a' }] },
+};
 const APART = { here: 'n1', there: 'n2 n3' };
 const WORK = { work: { message: '10us', kilobyte: '1us', request: '10us' } };
 const FULL = { workload: { ask: 1 }, settings: { schedulerName: 'bin-packing-scheduler' } };
@@ -131,6 +137,8 @@ export const ROWS: Row[] = [
   part('pods.starts', 1, WHOLE, { effect: ['createdPods', 1, 1] }),
   part('pods.burst', 3, WHOLE, { given: { pods: { starts: 1 } }, effect: ['createdPods', 2, 2] }),
   part('pods.waterfall', true, WHOLE, { given: ROLLOUT }),
+  part('setup', [POD], WHOLE, { given: { pods: undefined, story: [] } }),
+  part('story', [{ delete: 'Pod/a' }], WHOLE, { given: { pods: undefined, setup: [POD] } }),
   part('workload.ask', 0.1, ['scheduler']),
   part('workload.order', 'arrival', ['scheduler'], { given: { workload: { ask: undefined } } }),
   part('warmup', '2s', TIMED),
@@ -304,7 +312,7 @@ const OF_NODES =
   'firstTrafficMs storedMs storedShare trafficCommits rolloutCommits missingWaterfalls';
 const OF_SCHEDULER = 'gpuAllocated gpuFragments cpuAllocated memoryAllocated waitS unplacedPods';
 const OF_GROUP = Object.keys(EXPERIMENT_MEASURES).filter(
-  (name) => !`${OF_PODS} ${OF_NODES} ${OF_SCHEDULER} busy`.split(' ').includes(name),
+  (name) => !`${OF_PODS} ${OF_NODES} ${OF_SCHEDULER} busy stepMs unfinishedSteps`.split(' ').includes(name),
 );
 const OF_CORE = OF_GROUP.filter((name) => name !== 'elections' && name !== 'unseatedMs');
 const MEASURED: Record<Column, { given: File; measures: string }> = {

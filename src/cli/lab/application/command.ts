@@ -20,8 +20,9 @@ import { judgeReplayedRun } from '#src/lab/application/verdict.ts';
 import { KONTIKI_INVOCATION } from '../../self.ts';
 import { type ParsedFlags, quoteShellWord, readChoiceFlag, readIntegerFlag, readTextFlag } from '../../usage.ts';
 import { readExperimentFileText } from '../file.ts';
-import { refuseIdleFlags } from '../idle-flags.ts';
-import { findingFileNameOf, replayCommandOf, type SavedRunFinding, writeRunFinding } from '../saved-finding.ts';
+import { findingPathOf, replayCommandOf } from '../finding-files.ts';
+import { refuseIdleFlags, refuseOtherFlags } from '../run-flags.ts';
+import { type SavedRunFinding, writeRunFinding } from '../saved-finding.ts';
 import { VerdictWriter } from '../verdict-writer.ts';
 import { holdKeptState, runCrashStates, withKeptStateFlags } from './crash-states/crash-states.ts';
 import { APPLICATION_RUN_FLAGS } from './flags.ts';
@@ -119,10 +120,7 @@ function evidenceFolderOf(
     `seed-${run.seed}`,
     run.engine === 'crash-states' && faults.length > 0 ? run.engine : '',
   ];
-  const folder = join(
-    readTextFlag(flags, 'findings', APPLICATION_RUN_FLAGS.findings.default),
-    findingFileNameOf(words.filter(Boolean)),
-  );
+  const folder = findingPathOf(flags, words.filter(Boolean));
   const times = 'times' in flags.values ? Number(flags.values['times']) : undefined;
   return {
     folder,
@@ -134,8 +132,7 @@ function evidenceFolderOf(
 }
 
 function refuseFlagsWithoutEffect({ faults }: ApplicationExperiment, flags: ParsedFlags): void {
-  const others = Object.keys(flags.values).filter((name) => !(name in APPLICATION_RUN_FLAGS));
-  refuseIdleFlags(flags, others, 'is not for experiments on an application; leave it out');
+  refuseOtherFlags(flags, Object.keys(APPLICATION_RUN_FLAGS), 'an experiment on an application');
   if (faults.length === 0)
     refuseIdleFlags(flags, ['times', 'shrink'], "is for 'faults', and has no effect on crash states; leave it out");
   if ('dry-run' in flags.values)

@@ -26,7 +26,7 @@ import type { VariantRunOptions } from '#src/lab/application/variant-run.ts';
 import { formatVerdict } from '#src/lab/verdict/text.ts';
 import { type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
 import { type ParsedFlags, quoteShellWord, readTextFlag, UsageError } from '../../../usage.ts';
-import { refuseIdleFlags } from '../../idle-flags.ts';
+import { refuseIdleFlags } from '../../run-flags.ts';
 import { type ApplicationSetup, withApplicationTestbed } from '../testbed.ts';
 import { BlockFile } from './block-file.ts';
 import { readKeptState, readKeptVariant, writeKeptState } from './kept-state.ts';

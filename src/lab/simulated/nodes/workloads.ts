@@ -1,0 +1,75 @@
+/** Starts what runs on the simulated nodes of a measurement: the Deployment of `pods`, or the manifests of a story. */
+import { errorMessageOf } from '#src/base/fault.ts';
+import type { ExperimentRunOutcome, ExperimentWorld } from '#src/lab/experiment.ts';
+import { type MeasuredStory, STORY_SETUP_MS } from '#src/lab/story/measured-story.ts';
+import { runStoryContainers } from '#src/lab/story/simulated-containers.ts';
+import { provisionVolumes, taintServers } from '#src/lab/story/worker-nodes.ts';
+import type { SimCluster } from '#src/sim/cluster.ts';
+import { DeploymentClient } from '../deployment.ts';
+import type { ExperimentApi } from '../experiment-api.ts';
+import { podHostsOfCluster, RunningPodMeter } from '../running-pods.ts';
+import { type ExperimentCluster, FOUNDING_MS } from './cluster.ts';
+import { StoredPodMeter } from './stored-pods.ts';
+
+export const PODS_DO_NOT_RUN = "the Pods do not run; a simulated node has 8 cores for 'pods.replicas' times 'pods.cpu'";
+
+export interface NodeWorkload {
+  /** Begins the measured period. */
+  play(): Promise<void>;
+  /** Ends it. */
+  end(): Pick<ExperimentRunOutcome, 'values' | 'samples' | 'gaps'>;
+}
+
+export const runInBackground = (sim: SimCluster, work: Promise<unknown>): void =>
+  void work.catch((error: unknown) => sim.report({ kind: 'mistake', message: errorMessageOf(error) }));
+
+export async function startDeploymentWorkload(
+  cluster: ExperimentCluster,
+  { api, world, policy }: { api: ExperimentApi; world: ExperimentWorld; policy: unknown },
+): Promise<NodeWorkload> {
+  const { sim, moduleFaults } = cluster;
+  const deployment = new DeploymentClient(cluster.waterfall?.api(api) ?? api, world);
+  const pods = new RunningPodMeter(podHostsOfCluster(sim), world.pods.replicas);
+  // The Pods must name the policy's scheduler.
+  const { schedulerName } = (policy ?? {}) as { schedulerName?: unknown };
+  runInBackground(sim, deployment.create(typeof schedulerName === 'string' ? schedulerName : undefined));
+  await sim.demand(PODS_DO_NOT_RUN, FOUNDING_MS, () => moduleFaults.size > 0 || pods.running() === world.pods.replicas);
+  const stored = new StoredPodMeter(sim.nodes, world.pods);
+  sim.checks.push(() => stored.sample());
+  if ((world.pods.rollouts ?? 0) + (world.pods.starts ?? 0) > 0) deployment.follow();
+  let beganMs = 0;
+  return {
+    play() {
+      beganMs = sim.world.nowMs();
+      pods.begin();
+      stored.begin();
+      cluster.refusedCreates = 0;
+      return deployment.play('run');
+    },
+    end() {
+      pods.end();
+      deployment.stop();
+      const { values, samples } = deployment.measures();
+      const refused = world.pods.quota !== undefined && { refusedCreates: cluster.refusedCreates };
+      return {
+        values: { ...pods.values(), freeNodes: pods.freeNodes, ...stored.values(), ...refused, ...values },
+        samples: { replacedMs: pods.replacedMs, ...samples },
+        gaps: pods.gaps.map(([fromMs, toMs]) => [fromMs - beganMs, toMs - beganMs]),
+      };
+    },
+  };
+}
+
+export async function startStoryWorkload({ sim }: ExperimentCluster, story: MeasuredStory): Promise<NodeWorkload> {
+  sim.models.add(runStoryContainers(sim, story.cluster, [])).add(provisionVolumes(story.cluster, story.fail));
+  const withoutPods = sim.agents.length > 0 ? sim.nodes.map(({ name }) => name) : [];
+  const setUp = taintServers(story.cluster, withoutPods).then(() => story.setUp());
+  await sim.settled("'setup'", setUp.catch(story.fail), FOUNDING_MS + STORY_SETUP_MS);
+  return {
+    play: () => story.play(),
+    end() {
+      story.stop();
+      return story.measures();
+    },
+  };
+}

@@ -1,0 +1,47 @@
+/** Says when a workload has what it asks for, much as `kubectl rollout status` does. Pure. */
+import { isConditionTrue, type KubeObject } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { isServingPod } from '#src/search/actors/guarantees.ts';
+import { containsFields } from '#src/sim/story/steps.ts';
+
+interface Workload {
+  spec: { replicas?: number; selector?: { matchLabels?: object } };
+  status?: Record<string, number | undefined>;
+}
+
+/** For each kind, the numbers of its status that must all be the wanted number of Pods. */
+const STATUS_COUNTS: Record<string, readonly string[]> = {
+  Deployment: ['replicas', 'updatedReplicas', 'availableReplicas'],
+  StatefulSet: ['replicas', 'updatedReplicas', 'availableReplicas'],
+  ReplicaSet: ['replicas', 'availableReplicas'],
+  DaemonSet: ['updatedNumberScheduled', 'numberAvailable'],
+};
+
+export const CONVERGING_KINDS = [...Object.keys(STATUS_COUNTS), 'Job', 'Pod'];
+
+/** Returns an object that has not converged. Those with an owner are left to it. */
+export function findUnconverged(objects: readonly KubeObject[]): KubeObject | undefined {
+  const serving = (objects.filter(({ kind }) => kind === 'Pod') as Pod[]).filter(isServingPod);
+  return objects.find((object) => !object.metadata?.ownerReferences?.length && !hasConverged(object, serving));
+}
+
+function hasConverged(object: KubeObject, serving: readonly Pod[]): boolean {
+  const { kind = '', metadata } = object;
+  const { conditions, phase } = (object as Pod).status ?? {};
+  if (kind === 'Job') return isConditionTrue(conditions, 'Complete');
+  if (kind === 'Pod') return phase === 'Succeeded' || serving.includes(object as Pod);
+  const counts = STATUS_COUNTS[kind];
+  if (counts === undefined) return true;
+  const { spec, status = {} } = object as Workload;
+  const wanted = spec.replicas ?? status['desiredNumberScheduled'] ?? 0;
+  // After the loss of a Pod the status is outdated for a moment, and no generation shows that.
+  const own = serving.filter(
+    ({ metadata: pod }) =>
+      pod.namespace === metadata?.namespace && containsFields(pod.labels ?? {}, spec.selector?.matchLabels ?? {}),
+  );
+  return (
+    status['observedGeneration'] === metadata?.generation &&
+    own.length >= wanted &&
+    counts.every((name) => (status[name] ?? 0) === wanted)
+  );
+}
