@@ -345,7 +345,9 @@ function faultOf(
   // The default duration of a periodic fault is shortened, because a fault as long as its period would leave no room to
   // randomize its start.
   const lastsMs = everyMs !== undefined && everyMs <= LASTS_MS ? everyMs / 2 : LASTS_MS;
-  const awaitsSuccessor = !fault.for.isGiven && victims.includes('leader');
+  // Only crashes read it. Saved results of 'consensus' have it for every kind, and `lab compare` needs equal worlds.
+  const mayAwait = tier === 'consensus' || kinds.includes('kill') || kinds.includes('power');
+  const awaitsSuccessor = mayAwait && !fault.for.isGiven && victims.includes('leader');
   const lossy = kinds.includes('lossy-link');
   if (lossy && kinds.some((one) => FAULTS_WITH_OPTION.by.includes(one)))
     fault.draw.fail("cannot mix 'lossy-link' with a fault that takes 'by'; give each an entry of its own");

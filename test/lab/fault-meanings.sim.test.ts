@@ -10,9 +10,9 @@ const playOne = async (text: string): Promise<ExperimentRunOutcome> => (await pl
 
 /** Each lasts for a second. The clients are at n2, n1 leads, and the range is that of the slowest write in ms. */
 const CASES: [fault: string, least: number, most: number][] = [
-  ['slow-link: n2, by: 50ms', 200, 260],
-  ['slow-disk: all, by: 100ms', 100, 310],
   ['clock-jump: n3, by: 1s', 0, 30],
+  ['slow-link: n2, by: 50ms', 100, 115],
+  ['slow-disk: all, by: 100ms', 100, 310],
   ['pause: n2', 800, 1100],
   ['hung-disk: [n2, n3]', 800, 1100],
   ['full-disk: n3', 0, 30],

@@ -31,7 +31,7 @@ for (const file of files)
     const campaign = new ExperimentCampaign(experiment);
     const runner = new ExperimentRunner();
     for (let run = campaign.next(); run !== undefined; run = campaign.next()) campaign.done(await runner.play(run));
-    const results = checkExpectations({ experiment, outcomes: campaign.sorted(), version: '', tookMs: 0, cases: {} });
+    const results = checkExpectations({ experiment, outcomes: campaign.sorted() });
     for (const { text } of results) t.log(text);
     t.deepEqual(
       experiment.variants.flatMap(({ name }) => disqualifyingOutcome(campaign, name)?.why ?? []),

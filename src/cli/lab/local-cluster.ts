@@ -71,7 +71,7 @@ export class LocalLabCluster {
   });
   /** What to call if a node reports that it has noticed a lease. The index is the lease's id. */
   readonly #onLeaseEffect: (() => void)[] = [];
-  #leasesWritten: Promise<void> | undefined;
+  #isWriteQueued = false;
   #faultError: string | undefined;
   /** The process that restarts each killed node when its input is closed, as it also is if this process dies. */
   readonly #restarters = new Map<string, ChildProcess>();
@@ -199,9 +199,11 @@ export class LocalLabCluster {
     const id = this.#onLeaseEffect.push(onEffect) - 1;
     if (amount > 0) this.#leases.add(node, { id, kind, amount, untilMs: Infinity, ...(to !== undefined && { to }) });
     // One write for all the links of a fault.
-    this.#leasesWritten ??= Promise.resolve().then(() => {
-      this.#leasesWritten = undefined;
-      return this.#leases.write().catch(this.#noteFaultError);
+    if (this.#isWriteQueued) return;
+    this.#isWriteQueued = true;
+    queueMicrotask(() => {
+      this.#isWriteQueued = false;
+      this.#leases.write().catch(this.#noteFaultError);
     });
   }
 

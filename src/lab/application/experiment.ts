@@ -118,7 +118,8 @@ export function readApplicationExperiment(path: string, text: string, read: Mani
     variants: variants.map((one) => ({ ...one, manifests: readManifests(apply, { variant: one, valueNames }, read) })),
   };
   if (top.faults.items().length === 0 && experiment.crashStates !== undefined) {
-    const [ofClient, ofExpect] = [top.client.entries(), top.expect.entries()];
+    const ofClient = top.client.entries();
+    const ofExpect = top.expect.entries();
     const idle = [
       top.order,
       ofExpect.get('staleReads'),

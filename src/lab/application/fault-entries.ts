@@ -73,7 +73,7 @@ function readFault(field: YamlField, outer: Record<string, string> | undefined):
   if (outer !== undefined && times.isGiven)
     times.refuse('is only for the outermost fault, which repeats all within it');
   const request = parseRequest(given, options);
-  const entry = {
+  const entry: Omit<ApplicationFaultEntry, 'request'> = {
     given,
     pods:
       outer === undefined

@@ -20,7 +20,7 @@ const withClient = (fields: string, file = MODEL_FILE): string => file.replace('
 const PROMISES = withClient('count: 3', expecting('staleReads: 0, duplicates: 0, reordered: 0'));
 const REGISTER = withClient('count: 3, model: register');
 
-const CASES: [title: string, store: ModelStore, exitCode: number, reason: RegExp, file?: string][] = [
+const CASES: [title: string, store: ModelStore, exitCode: 0 | 1 | 2 | 3, reason: RegExp, file?: string][] = [
   ['keeps every acknowledged write', {}, 0, /^0 of \d+ acknowledged writes lost in 3 faults; longest outage 1\.\d s$/],
   ['loses writes', { hit: loseThree }, 1, /^3 of \d+ acknowledged writes lost after fault 2 \(power db-0\): 3–4, 7$/],
   [

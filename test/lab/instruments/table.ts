@@ -18,7 +18,12 @@ const PROBES = '../../test/lab/instruments/probes.ts';
 
 type File = Record<string, unknown>;
 
-const CONSENSUS = { leader: 'n1', load: { writesPerSecond: 40, readsPerSecond: 20 }, duration: '2s' };
+const CONSENSUS = {
+  tier: 'consensus',
+  leader: 'n1',
+  load: { writesPerSecond: 40, readsPerSecond: 20 },
+  duration: '2s',
+};
 const NODES = { ...CONSENSUS, tier: 'nodes', load: { writesPerSecond: 15, readsPerSecond: 10 }, pods: { replicas: 3 } };
 /** Multi-Paxos, which has no terms and no message in common with Raft. It fails if it sees its wall clock jump. */
 const CORE = { core: `${PROBES}#paxos` };
