@@ -32,7 +32,7 @@ export function withBoundsBelowExhaustive(root: YamlField, engine: StoryEngine):
   return moved;
 }
 
-/** A step without `namespace` meant that of its object's manifest, or else of the first manifest that can have one. */
+/** A step without `namespace` means that of its object's manifest, of its owner's, or of all manifests. */
 export function withNamespacesOfManifests(setup: readonly KubeObject[], steps: readonly StoryStep[]): StoryStep[] {
   const manifests = manifestsOfStory({ setup, steps }).filter(
     ({ kind }) => kind !== 'Namespace' && kind !== 'PriorityClass',
@@ -40,7 +40,8 @@ export function withNamespacesOfManifests(setup: readonly KubeObject[], steps: r
   return steps.map((step) => {
     if (!('target' in step) || step.namespace !== undefined) return step;
     const own = manifests.filter((one) => titleOfObject(one) === step.target);
-    const namespaces = (own.length > 0 ? own : manifests.slice(0, 1)).map(
+    const owners = manifests.filter(({ metadata }) => step.target.includes(`/${metadata?.name}-`));
+    const namespaces = ([own, owners].find(({ length }) => length > 0) ?? manifests).map(
       ({ metadata }) => metadata?.namespace ?? 'default',
     );
     return { ...step, namespace: new Set(namespaces).size === 1 ? namespaces[0]! : 'default' };

@@ -34,7 +34,7 @@ export async function playStoryOnSimulatedNodes(
   await sim.play(async () => {
     await cluster.found();
     const playing = playStoryOnNodes(nodesOf(cluster, story), setup);
-    void Promise.allSettled([playing]).then(() => (ended = playing));
+    void Promise.allSettled([playing]).then(() => void (ended = playing));
     await sim.demand(
       'the story is not over',
       RUN_MS_MAX,

@@ -20,7 +20,8 @@ const WITH_CONTROLLER = {
 };
 const LEAKY = {
   module: fileWith(
-    `export default ({ client }) => void client.create({ group: '', version: 'v1', resource: 'configmaps' }, { metadata: { generateName: 'a-' } }, { namespace: 'default' });`,
+    `export default ({ client, informer }) => void informer({ group: 'apps', version: 'v1', resource: 'deployments' }, (type) => type === 'ADDED' &&
+      client.create({ group: '', version: 'v1', resource: 'configmaps' }, { metadata: { generateName: 'a-' } }, { namespace: 'default' }));`,
     'mjs',
   ),
 };
@@ -151,7 +152,9 @@ export function testFieldsOn(engine: Engine, flags: () => string[]): void {
   for (const name of namesOfAnyEngine('faults')) {
     // A story passes only if each fault that it names has happened.
     const [fields, printed] = (engine === 'controller' ? undefined : FAULTS[name]) ?? [
-      engine === 'controller' ? { story: [...STORY.story, { delete: 'deploy/web' }] } : { exhaustive: { lag: 0 } },
+      engine === 'controller'
+        ? { story: [...STORY.story, { scale: 'deploy/web', replicas: 0 }] }
+        : { exhaustive: { lag: 0 } },
       /^✔/m,
     ];
     testProbe('faults', name, [{ ...fields, faults: [name] }, printed]);

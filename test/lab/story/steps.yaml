@@ -4,6 +4,7 @@ faults: []
 setup:
   - { apiVersion: v1, kind: Namespace, metadata: { name: shop } }
   - { apiVersion: v1, kind: Service, metadata: { name: far, namespace: shop }, spec: { ports: [{ port: 80 }] } }
+  - { apiVersion: v1, kind: ConfigMap, metadata: { name: c }, data: { kept: b } }
   - apiVersion: apps/v1
     kind: StatefulSet
     metadata: &db { name: db, labels: { app: db } }
@@ -31,12 +32,14 @@ story:
   - { wait: svc/far, namespace: shop, until: { metadata: { labels: { a: b } } } }
   - { delete: svc/far, namespace: shop }
   - { wait: svc/far, namespace: shop, until: deleted }
-  - { patch: sts/db, subresource: scale, with: { spec: { replicas: 2 } } }
-  - { wait: sts/db, until: { metadata: { managedFields: [{ subresource: scale }] }, status: { readyReplicas: 2 } } }
+  - { patch: ns/shop, subresource: status, with: { status: { conditions: [{ type: Mine, status: 'True' }] } } }
+  - { wait: ns/shop, until: { status: { conditions: [{ type: Mine }] } } }
+  - { scale: StatefulSet, selector: { app: db }, replicas: 2 }
+  - { wait: sts/db, until: { status: { readyReplicas: 2 } } }
   - { patch: Pod, selector: { apps.kubernetes.io/pod-index: '1' }, with: { metadata: { labels: { a: b } } } }
   - { wait: Pod, selector: { a: b, apps.kubernetes.io/pod-index: '0' }, until: deleted }
   - { apply: { apiVersion: v1, kind: ConfigMap, metadata: { name: c }, data: { a: b } }, serverSide: true }
-  - { wait: cm/c, until: { metadata: { managedFields: [{ operation: Apply }] } } }
+  - { wait: cm/c, until: { data: { a: b, kept: b } } }
   - { pods: Pod/db-1, state: unready }
   - { wait: sts/db, until: { status: { readyReplicas: 1 } } }
   - { delete: sts/db, cascade: orphan }
