@@ -60,6 +60,17 @@ export const k3sTraefik = (args: readonly string[] = K3S_TRAEFIK_FLAGS): KubeObj
   ...controllerWorkload('kube-system/traefik', 'rancher/mirrored-library-traefik:3.7.1', args),
 ];
 
+/** A further Service of k3s's Traefik. `ports` has the port of the container for each of its own. */
+export const traefikService = (name: string, ports: Record<number, number>, spec: object = {}): KubeObject =>
+  objectOf('v1', 'Service', `kube-system/${name}`, {
+    spec: {
+      type: 'LoadBalancer',
+      selector: { app: 'kube-system.traefik' },
+      ports: Object.entries(ports).map(([port, targetPort]) => ({ port: Number(port), targetPort })),
+      ...spec,
+    },
+  });
+
 /** Definitions without schemas for all the kinds that Traefik watches. */
 export const TRAEFIK_DEFINITIONS: readonly KubeObject[] = [
   ...['IngressRoute', 'IngressRouteTCP', 'IngressRouteUDP', 'Middleware', 'MiddlewareTCP'],

@@ -14,6 +14,7 @@ import { ANNOTATION_TYPES } from '#src/network/ingress/annotation-values.ts';
 import { commaListOf } from '#src/network/ingress/migration/export.ts';
 import {
   checkMigration,
+  listReachNames,
   type MigrationOptions,
   type MigrationReport,
 } from '#src/network/ingress/migration/old-cluster.ts';
@@ -50,13 +51,13 @@ export const MIGRATE_CHECK_FLAGS = {
     type: 'string',
     value: 'NAME',
     isList: true,
-    meaning: 'this class or Gateway was private, whatever its name',
+    meaning: 'this class, Gateway, entry point or service/NAME was private',
   },
   public: {
     type: 'string',
     value: 'NAME',
     isList: true,
-    meaning: 'this class, Gateway or entry point was for everybody',
+    meaning: 'this class, Gateway, entry point or service/NAME was for everybody',
   },
   all: { type: 'boolean', meaning: 'print each site with all its findings' },
   classes: { type: 'boolean', meaning: 'print only the IngressClasses, for kubectl apply' },
@@ -120,17 +121,13 @@ async function check(flags: ParsedFlags): Promise<number> {
   if (options.isComplete === true) await readLiveCluster(openKubeconfig(readTextFlag(flags, 'kubeconfig', '')), read);
   for (const path of positionals) await readExportPath(path, read);
   const { unread } = read;
-  // A mistyped name would leave a private class public.
-  const names = read.all.flatMap(({ kind, metadata }) =>
-    kind === 'IngressClass' || kind === 'Gateway' ? (metadata?.name ?? []) : [],
-  );
   const { objects, ...report } = checkMigration(read.all, { ...options, isPartlyUnread: unread.length > 0 });
-  const stranger = options.privateNames?.find(
-    (name) => !names.includes(name) && !report.classes.some((one) => one.class.metadata.name === name),
-  );
+  // A mistyped name would leave a private class public.
+  const names = listReachNames(read.all, report);
+  const stranger = options.privateNames?.find((name) => !names.includes(name.toLowerCase()));
   if (stranger !== undefined)
     throw new UsageError(
-      `--private is '${stranger}'; it must be a class or a Gateway: ${names.join(', ') || 'there is none'}`,
+      `--private is '${stranger}'; it must be a class, a Gateway, or a controller's Service or entry point: ${names.join(', ') || 'there is none'}`,
     );
   if (
     report.sites.length + report.obstacles.length === 0 &&

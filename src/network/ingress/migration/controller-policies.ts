@@ -4,6 +4,7 @@
  */
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
+import { visitorAddressesAmong } from './controller-addresses.ts';
 import type { ControllerWorkload } from './controller-workload.ts';
 import { type ClusterExport, exportedTitleOf } from './export.ts';
 
@@ -11,7 +12,7 @@ type PolicyRule = NonNullable<NonNullable<NetworkPolicy['spec']>['ingress']>[num
 
 /** Returns the title of a policy if one of the ports that visitors use is not open to everybody. */
 export function findPolicyThatLimitsVisitors(workload: ControllerWorkload, cluster: ClusterExport): string | undefined {
-  const { object, podLabels, container, publicPorts } = workload;
+  const { object, podLabels, container, addresses } = workload;
   const policies = cluster
     .ofKind<NetworkPolicy>('NetworkPolicy')
     .filter(
@@ -31,7 +32,8 @@ export function findPolicyThatLimitsVisitors(workload: ControllerWorkload, clust
         ports.length === 0 || ports.some(({ port }) => port === undefined || port === number || port === name),
     );
   };
-  return [...(publicPorts?.keys() ?? [])].every(isOpen) ? undefined : exportedTitleOf(first);
+  const used = visitorAddressesAmong(addresses).flatMap(({ ports }) => ports.map(({ containerPort }) => containerPort));
+  return used.every(isOpen) ? undefined : exportedTitleOf(first);
 }
 
 const admitsEverybody = ({ from = [] }: PolicyRule): boolean =>

@@ -3,6 +3,7 @@ import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { Container } from '#src/api/objects/container.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
+import { type ControllerAddress, findControllerAddresses } from './controller-addresses.ts';
 import { type ClusterExport, exportedTitleOf } from './export.ts';
 
 /** A setting below `ingress` that the new nodes need. */
@@ -31,8 +32,9 @@ export interface ControllerWorkload {
   flags: ReadonlyMap<string, string>;
   /** The Services that lead strangers to it. */
   services: Service[];
-  /** The port that visitors used for each port of the container; undefined if the export does not show that. */
-  publicPorts: ReadonlyMap<number, number> | undefined;
+  /** Empty if the export does not show how visitors reached it. */
+  addresses: ControllerAddress[];
+  isOnHostNetwork: boolean;
 }
 
 export type WorkloadObject = KubeObject & { spec?: { template?: { metadata?: ObjectMeta; spec?: PodSpec } } };
@@ -55,7 +57,7 @@ export function findControllerWorkloads(cluster: ClusterExport): ControllerWorkl
             pairs.every(([key, value]) => podLabels[key] === value)
           );
         });
-      const publicPorts = publicPortsOf(container, services, spec?.hostNetwork === true);
+      const isOnHostNetwork = spec?.hostNetwork === true;
       return [
         {
           kind,
@@ -65,7 +67,8 @@ export function findControllerWorkloads(cluster: ClusterExport): ControllerWorkl
           container,
           flags: flagsOf(words),
           services,
-          publicPorts,
+          addresses: findControllerAddresses(container, services, isOnHostNetwork),
+          isOnHostNetwork,
         },
       ];
     });
@@ -87,25 +90,4 @@ function flagsOf(words: readonly string[]): Map<string, string> {
         : [[name, value ?? (next === undefined || next.startsWith('-') ? 'true' : next)] as const];
     }),
   );
-}
-
-/** A Service of type ClusterIP counts only if there is no other way in, as behind a tunnel. */
-function publicPortsOf(
-  { ports = [] }: Container,
-  services: readonly Service[],
-  isOnHost: boolean,
-): Map<number, number> | undefined {
-  const found = new Map<number, number>();
-  for (const { containerPort, hostPort } of ports)
-    if (isOnHost || hostPort !== undefined) found.set(containerPort, hostPort ?? containerPort);
-  const outer = services.filter(
-    ({ spec }) => (spec?.type ?? 'ClusterIP') !== 'ClusterIP' || spec?.externalIPs !== undefined,
-  );
-  for (const { spec } of outer.length > 0 || found.size > 0 ? outer : services)
-    for (const { port, targetPort = port, protocol = 'TCP' } of spec?.ports ?? []) {
-      const number =
-        typeof targetPort === 'number' ? targetPort : ports.find(({ name }) => name === targetPort)?.containerPort;
-      if (number !== undefined && protocol === 'TCP') found.set(number, port);
-    }
-  return found.size === 0 ? undefined : found;
 }

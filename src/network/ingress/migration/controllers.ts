@@ -6,7 +6,7 @@
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import { annotationKeyOf } from '../annotations.ts';
-import { CLASS_ADDRESSES_ANNOTATION, PRIVATE_NAME, PUBLIC_CLASS_ANNOTATION, PUBLIC_NAME } from '../class/entrance.ts';
+import { CLASS_ADDRESSES_ANNOTATION, PRIVATE_NAME, PUBLIC_CLASS_ANNOTATION } from '../class/entrance.ts';
 import {
   DEFAULT_CLASS_ANNOTATION,
   INGRESS_CLASS_NAME,
@@ -14,22 +14,25 @@ import {
   ingressClassNameOf,
 } from '../classes.ts';
 import { PREFIX_MATCHING_ANNOTATION } from '../own-annotations.ts';
+import { type ControllerAddress, visitorAddressesAmong } from './controller-addresses.ts';
 import { addControllerFlags, type TranslatedControllerConfig } from './controller-config.ts';
 import { instanceOf, readControllerSettings } from './controller-of-class.ts';
 import { findPolicyThatLimitsVisitors } from './controller-policies.ts';
 import type { ControllerWorkload } from './controller-workload.ts';
 import { type ClusterExport, type ExportedObject, recordOf, textOf } from './export.ts';
-import { protectionsAmong, routesOfNginxIngresses } from './nginx-routes.ts';
+import { allowlistOfAddresses, protectionsAmong, routesOfNginxIngresses } from './nginx-routes.ts';
 import type { OldBehavior, OldRoute } from './old-routes.ts';
 import {
   ADDRESS_PLACEHOLDER,
-  asksForInternalBalancer,
   type Reach,
   type ReachChoices,
+  type ReachEvidence,
   reachesOf,
+  statedReachOf,
   unclearReachMessage,
 } from './reach.ts';
-import { routesOfIngressRoute, routesOfTraefikIngress, TRAEFIK_WAYS } from './traefik-routes.ts';
+import { judgeTraefikReach } from './traefik-reach.ts';
+import { entryPointsNamedBy, routesOfIngressRoute, routesOfTraefikIngress, TRAEFIK_WAYS } from './traefik-routes.ts';
 import { readTraefikSettings } from './traefik-settings.ts';
 
 export interface OldController extends TranslatedControllerConfig {
@@ -63,12 +66,7 @@ export function readOldControllers(
     },
   );
   const reaches = reachesOf(
-    classes.map((one) => ({
-      name: one.metadata.name ?? '',
-      seemsPrivate:
-        one.spec?.controller?.includes('tailscale') === true ||
-        workloadOf.get(one)?.services.some(({ metadata }) => asksForInternalBalancer(metadata.annotations)) === true,
-    })),
+    classes.map((one) => reachEvidenceOf(one, workloadOf.get(one), choices)),
     choices,
   );
   return classes.map((old, i) =>
@@ -82,6 +80,35 @@ export function readOldControllers(
       reach: reaches[i] ?? 'unclear',
     }),
   );
+}
+
+/** Returns the names of a controller's addresses and entry points, which `--public` and `--private` take. */
+export const reachNamesOf = (workload: ControllerWorkload): string[] =>
+  [...workload.addresses, ...(workload.kind === 'traefik' ? readTraefikSettings(workload).entryPoints : [])].map(
+    ({ name }) => name,
+  );
+
+const reachOfAddress = ({ name, seems }: ControllerAddress, choices: ReachChoices): Reach =>
+  statedReachOf(name, choices) ?? seems;
+
+function reachEvidenceOf(
+  { metadata, spec }: IngressClass,
+  workload: ControllerWorkload | undefined,
+  choices: ReachChoices,
+): ReachEvidence {
+  const { name = '' } = metadata;
+  const reaches = visitorAddressesAmong(workload?.addresses ?? []).map((one) => reachOfAddress(one, choices));
+  return {
+    name,
+    seemsPrivate:
+      spec?.controller?.includes('tailscale') === true ||
+      (reaches.length > 0 && reaches.every((one) => one === 'private')),
+    isDoubtful: reaches.length > 0 && !reaches.includes('public'),
+    // An entry point says nothing of its class, since each Traefik of a cluster has one called `websecure`.
+    hasPublicPart:
+      !PRIVATE_NAME.test(name) &&
+      workload?.addresses.some((one) => statedReachOf(one.name, choices) === 'public') === true,
+  };
 }
 
 /**
@@ -179,15 +206,14 @@ interface ControllerParts extends Pick<OldController, 'kind' | 'sites'> {
 function controllerOf(old: IngressClass, parts: ControllerParts): OldController {
   const { kind, sites, workload, reach, choices } = parts;
   const { name = '' } = old.metadata;
-  const { settings, routes } = kind === 'traefik' ? traefikPartsOf(name, parts) : nginxPartsOf(parts);
+  const { settings, routes, openAddresses } = kind === 'traefik' ? traefikPartsOf(name, parts) : nginxPartsOf(parts);
   const { annotations, unknowns } = settings;
   if (kind === 'other') unknowns.push(`the ways and settings of the controller ${old.spec?.controller}`);
   else if (workload === undefined)
     unknowns.push(
       `the flags of the controller of class ${name}: its Deployment or DaemonSet was not found, or several were`,
     );
-  else if (workload.publicPorts === undefined)
-    unknowns.push(`who reached ${workload.title}: its Service was not found`);
+  else if (workload.addresses.length === 0) unknowns.push(`who reached ${workload.title}: its Service was not found`);
   if (reach === 'unclear') unknowns.push(unclearReachMessage('class', name));
   const policy = workload && findPolicyThatLimitsVisitors(workload, parts.cluster);
   if (policy !== undefined)
@@ -198,13 +224,10 @@ function controllerOf(old: IngressClass, parts: ControllerParts): OldController 
 
   const ofClass: OldBehavior[] =
     kind === 'traefik' ? [...TRAEFIK_WAYS] : protectionsAmong(annotations, 'the controller');
-  const admitted = workload?.services.flatMap(({ spec }) => spec?.loadBalancerSourceRanges ?? []) ?? [];
-  if (admitted.length > 0 && !admitted.some((range) => range.endsWith('/0'))) {
-    const list = { [annotationKeyOf('allowlist-source-range')]: admitted.join() };
-    if (ofClass.some(({ protection }) => protection === 'allowlist'))
-      settings.losses.push("loadBalancerSourceRanges of the controller's Service is lost");
-    else ofClass.push(...protectionsAmong(list, "the controller's Service"));
-  }
+  const admitted = allowlistOfAddresses(openAddresses);
+  if (admitted.length > 0 && ofClass.some(({ protection }) => protection === 'allowlist'))
+    settings.losses.push("loadBalancerSourceRanges of the controller's Service is lost");
+  else ofClass.push(...admitted);
   for (const behavior of ofClass) Object.assign(annotations, behavior.annotations);
   if (isPrivate) annotations[CLASS_ADDRESSES_ANNOTATION] = choices.privateAddresses ?? ADDRESS_PLACEHOLDER;
   else if (name !== INGRESS_CLASS_NAME) annotations[PUBLIC_CLASS_ANNOTATION] = 'true';
@@ -224,9 +247,14 @@ function controllerOf(old: IngressClass, parts: ControllerParts): OldController 
   return { ...settings, kind, proposed, sites, routes: routes.map(inClass) };
 }
 
-type SettingsAndRoutes = { settings: TranslatedControllerConfig; routes: OldRoute[] };
+interface SettingsAndRoutes {
+  settings: TranslatedControllerConfig;
+  routes: OldRoute[];
+  /** The addresses whose place the class takes. */
+  openAddresses: readonly ControllerAddress[];
+}
 
-function nginxPartsOf({ kind, sites, config, workload }: ControllerParts): SettingsAndRoutes {
+function nginxPartsOf({ kind, sites, config, workload, choices }: ControllerParts): SettingsAndRoutes {
   // Other controllers have no limit for uploads.
   const settings = config ?? {
     annotations: { [annotationKeyOf('proxy-body-size')]: '0' },
@@ -244,13 +272,17 @@ function nginxPartsOf({ kind, sites, config, workload }: ControllerParts): Setti
     ingress.metadata.annotations?.[annotationKeyOf('ssl-passthrough')] === 'true' &&
     workload?.flags.has('enable-ssl-passthrough') === false;
   const routes = routesOfNginxIngresses(ingresses, { isNginx: kind === 'nginx' });
+  const addresses = visitorAddressesAmong(workload?.addresses ?? []);
+  const open = addresses.filter((one) => reachOfAddress(one, choices) !== 'private');
   return {
     settings,
+    openAddresses: open.length > 0 ? open : addresses,
     routes: routes.map((route) => (wakes(route) ? { ...route, behaviors: [...route.behaviors, awake] } : route)),
   };
 }
 
-function traefikPartsOf(className: string, { cluster, choices, sites, workload }: ControllerParts): SettingsAndRoutes {
+function traefikPartsOf(className: string, parts: ControllerParts): SettingsAndRoutes {
+  const { cluster, choices, sites, workload } = parts;
   const read = readTraefikSettings(workload);
   const { changes, unknowns, nodeSettings } = read;
   const isStrict = read.flag('providers.kubernetesingress.strictprefixmatching') === 'true';
@@ -283,13 +315,19 @@ function traefikPartsOf(className: string, { cluster, choices, sites, workload }
     if (workload !== undefined && workload.flags.size > 0 && !isOn && sites.some((one) => one.kind === kind))
       unknowns.push(`whether ${workload.title} served objects of the kind ${kind}: it lacks --providers.${provider}`);
   }
+  // The chart calls its class `traefik`, and the entry point of the dashboard too. Only the class is meant to be public.
+  const publicNames = choices.publicNames?.filter((name) => name !== 'traefik');
+  const reach = judgeTraefikReach(read.entryPoints, new Set(sites.flatMap(entryPointsNamedBy)), {
+    ...choices,
+    publicNames,
+    isClassPrivate: parts.reach === 'private',
+  });
   const around = {
     cluster,
     className,
     settings: read,
     privateAddresses: choices.privateAddresses ?? ADDRESS_PLACEHOLDER,
-    isPublicEntryPoint: (name: string) =>
-      choices.publicNames?.some((one) => one.toLowerCase() === name) === true || PUBLIC_NAME.test(name),
+    reach,
   };
   const routes = sites.flatMap((site) =>
     site.kind === 'Ingress' ? routesOfTraefikIngress(site as Ingress, around) : routesOfIngressRoute(site, around),
@@ -303,5 +341,6 @@ function traefikPartsOf(className: string, { cluster, choices, sites, workload }
       nodeSettings,
     },
     routes,
+    openAddresses: reach.openAddresses,
   };
 }

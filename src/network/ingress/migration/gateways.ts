@@ -82,7 +82,7 @@ export function moveGateways(cluster: ClusterExport, options: GatewayMoveOptions
   const reaches = reachesOf(
     all.map(({ metadata, spec }) => ({
       name: metadata.name ?? '',
-      isFixed: spec.addresses !== undefined,
+      isDoubtful: spec.addresses !== undefined,
       seemsPrivate: asksForInternalBalancer(spec.infrastructure?.annotations),
     })),
     options,

@@ -6,6 +6,7 @@
 import type { Ingress } from '#src/api/objects/networking.ts';
 import { annotationKeyOf } from '../annotations.ts';
 import { PREFIX_MATCHING_ANNOTATION } from '../own-annotations.ts';
+import type { ControllerAddress } from './controller-addresses.ts';
 import { commaListOf, exportedKeyOf } from './export.ts';
 import type { Annotations, OldBehavior, OldPath, OldRoute, ProtectionKind } from './old-routes.ts';
 
@@ -24,6 +25,18 @@ export function protectionsAmong(annotations: Annotations, owner: string): OldBe
     );
     return own.length === 0 ? [] : [{ protection, annotations: Object.fromEntries(own), loss: `${loss} of ${owner}` }];
   });
+}
+
+/** The `loadBalancerSourceRanges` of addresses that become one. If they differ, the list has those that any of them names. */
+export function allowlistOfAddresses(addresses: readonly ControllerAddress[]): OldBehavior[] {
+  const ranges = [...new Set(addresses.flatMap(({ sourceRanges }) => sourceRanges))].join();
+  const list = protectionsAmong({ [annotationKeyOf('allowlist-source-range')]: ranges }, "the controller's Service");
+  if (addresses.every(({ sourceRanges }) => [...new Set(sourceRanges)].join() === ranges)) return list;
+  const names = [...new Set(addresses.map(({ name }) => name))].join(' and ');
+  return [
+    ...list,
+    { isUnknown: true, loss: `who reached it: ${names} admit different clients; name the private one with --private` },
+  ];
 }
 
 const textAt = ({ metadata }: Ingress, name: string): string | undefined =>

@@ -18,7 +18,7 @@ import { closedRulesOf } from '../gateway/rules.ts';
 import { CLOSED_ANNOTATION } from '../own-annotations.ts';
 import { mergeRoutingTables } from '../route.ts';
 import { findControllerWorkloads, type NodeSettingNeed } from './controller-workload.ts';
-import { isOurClass, type OldController, readOldControllers } from './controllers.ts';
+import { isOurClass, type OldController, reachNamesOf, readOldControllers } from './controllers.ts';
 import { ClusterExport, exportedKeyOf } from './export.ts';
 import { SiteFindings, type SiteVerdict } from './findings.ts';
 import { compareGateways, GATEWAY_ROUTE_KINDS, type MovedGateways, moveGateways, tableOfGateways } from './gateways.ts';
@@ -109,6 +109,18 @@ export function checkMigration(
     obstacles: findObstacles(new ClusterExport(given), workloads),
     objects: isWritten ? objectsToApply(world) : [],
   };
+}
+
+/** Returns all that `--public` and `--private` can name: classes, Gateways, and the addresses and entry points of controllers. */
+export function listReachNames(given: readonly KubeObject[], { classes }: MigrationReport): string[] {
+  const cluster = new ClusterExport(given);
+  const named = [...cluster.ofKind('IngressClass', 'Gateway'), ...classes.map((one) => one.class)];
+  return [
+    ...new Set([
+      ...named.flatMap(({ metadata }) => metadata?.name ?? []),
+      ...findControllerWorkloads(cluster).flatMap(reachNamesOf),
+    ]),
+  ];
 }
 
 interface NewCluster {

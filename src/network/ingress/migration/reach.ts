@@ -19,22 +19,29 @@ export interface ReachEvidence {
   name: string;
   /** Something else than its name shows that it was private, such as the annotation of an internal load balancer. */
   seemsPrivate?: boolean;
-  /** It has asked for an address, and may have done so to keep others out. */
-  isFixed?: boolean;
+  /** Its address may have kept others out: it has asked for a certain one, or is behind a tunnel. */
+  isDoubtful?: boolean;
+  /** The user has said that one of its addresses was public. */
+  hasPublicPart?: boolean;
+}
+
+/** Returns what `--public` or `--private` says of a name. */
+export function statedReachOf(name: string, { publicNames = [], privateNames = [] }: ReachChoices): Reach | undefined {
+  const isIn = (names: readonly string[]): boolean => names.some((one) => one.toLowerCase() === name.toLowerCase());
+  if (isIn(privateNames)) return 'private';
+  return isIn(publicNames) ? 'public' : undefined;
 }
 
 /** Judges the classes, or the Gateways, of one cluster together. The only one that is not private is the public one. */
-export function reachesOf(
-  all: readonly ReachEvidence[],
-  { publicNames = [], privateNames = [] }: ReachChoices,
-): Reach[] {
-  const known = all.map(({ name, seemsPrivate }): Reach | undefined => {
-    if (publicNames.includes(name)) return 'public';
-    if (privateNames.includes(name) || seemsPrivate === true || PRIVATE_NAME.test(name)) return 'private';
+export function reachesOf(all: readonly ReachEvidence[], choices: ReachChoices): Reach[] {
+  const known = all.map(({ name, seemsPrivate, hasPublicPart }): Reach | undefined => {
+    const stated = statedReachOf(name, choices) ?? (hasPublicPart === true ? 'public' : undefined);
+    if (stated !== undefined) return stated;
+    if (seemsPrivate === true || PRIVATE_NAME.test(name)) return 'private';
     return PUBLIC_NAME.test(name) ? 'public' : undefined;
   });
   const isOnly = known.filter((reach) => reach !== 'private').length === 1;
-  return known.map((reach, i) => reach ?? (isOnly && all[i]?.isFixed !== true ? 'public' : 'unclear'));
+  return known.map((reach, i) => reach ?? (isOnly && all[i]?.isDoubtful !== true ? 'public' : 'unclear'));
 }
 
 export const unclearReachMessage = (kind: string, name: string): string =>

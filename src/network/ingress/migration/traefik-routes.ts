@@ -10,6 +10,7 @@ import { annotationKeyOf } from '../annotations.ts';
 import { CLASS_ADDRESSES_ANNOTATION } from '../class/entrance.ts';
 import * as Own from '../own-annotations.ts';
 import { traefikProtocolOf } from '../pools.ts';
+import { isWebPort } from './controller-addresses.ts';
 import {
   type ClusterExport,
   commaListOf,
@@ -20,8 +21,11 @@ import {
   textOf,
   textsOf,
 } from './export.ts';
+import { allowlistOfAddresses } from './nginx-routes.ts';
 import { annotationsOf, type OldBehavior, type OldPath, type OldRoute, type Scheme } from './old-routes.ts';
+import { unclearReachMessage } from './reach.ts';
 import { behaviorsOfMiddlewares, behaviorsOfTlsOption, httpsRedirectOf, SNIPPET } from './traefik-middlewares.ts';
+import type { TraefikReach } from './traefik-reach.ts';
 import { parseTraefikRule } from './traefik-rule.ts';
 import type { TraefikEntryPoint, TraefikSettings } from './traefik-settings.ts';
 import { referenceOfLink } from './traefik.ts';
@@ -46,8 +50,7 @@ export interface TraefikSurroundings {
   cluster: ClusterExport;
   settings: TraefikSettings;
   className: string;
-  /** Whether an entry point at another port than 80 and 443 was for everybody. */
-  isPublicEntryPoint: (name: string) => boolean;
+  reach: TraefikReach;
   /** The value for `kontiki/listen-addresses`. */
   privateAddresses: string;
 }
@@ -67,7 +70,7 @@ const unknown = (loss: string): OldBehavior => ({ loss, isUnknown: true });
 
 /** Traefik makes one router for each entry point. They are grouped by scheme, since that is all that a request shows here. */
 function routerPartsOf(options: RouterOptions, namespace: string, around: TraefikSurroundings): RouterParts[] {
-  const { cluster, settings } = around;
+  const { cluster, settings, reach } = around;
   const named = options.entryPoints.map((name) => name.toLowerCase());
   const defaults = settings.entryPoints.filter(({ isDefault }) => isDefault);
   const attached =
@@ -78,16 +81,31 @@ function routerPartsOf(options: RouterOptions, namespace: string, around: Traefi
   const answering = attached.filter(
     (one) => (options.hasTls || one.hasTls) === (one.scheme === 'https') || isOnOwnPort(one),
   );
-  const open = answering.filter(
-    (one) => one.publicPort !== undefined && (!isOnOwnPort(one) || around.isPublicEntryPoint(one.name)),
-  );
+  const unclear = answering.filter((one) => reach.of(one) === 'unclear');
+  const open = unclear.length > 0 ? [] : answering.filter((one) => reach.of(one) === 'public');
+  const waysTo = (those: readonly TraefikEntryPoint[]) =>
+    reach.ways.filter(({ entryPoints }) => those.some((one) => entryPoints.includes(one)));
+  const visited = answering.filter((one) => waysTo([one]).length > 0);
   const isPrivate =
     open.length === 0 && (answering.length > 0 || named.some((name) => !attached.some((one) => one.name === name)));
   const schemeOf = (one: TraefikEntryPoint): Scheme => (options.hasTls || one.hasTls ? 'https' : 'http');
-  const used = isPrivate ? answering : open;
+  const used = isPrivate ? (visited.length > 0 ? visited : answering) : open;
   const own = behaviorsOfMiddlewares(options.middlewares, namespace, cluster);
-  const common: OldBehavior[] = [];
-  if (isPrivate) common.push(way({ [CLASS_ADDRESSES_ANNOTATION]: around.privateAddresses }, ''));
+  const common = unclear.map((one) => unknown(unclearEntryPointMessage(one)));
+  if (isPrivate) {
+    const addresses = waysTo(used).map(({ address }) => address);
+    common.push(way({ [CLASS_ADDRESSES_ANNOTATION]: around.privateAddresses }, ''));
+    // The class has the list of the open addresses.
+    if (!addresses.some((one) => reach.openAddresses.includes(one))) common.push(...allowlistOfAddresses(addresses));
+  }
+  // One Ingress treats all its visitors alike.
+  const treatmentOf = (one: TraefikEntryPoint): string =>
+    JSON.stringify([schemeOf(one), one.middlewares, one.tlsOptions, one.redirect]);
+  for (const one of visited)
+    if (!used.some((other) => treatmentOf(other) === treatmentOf(one)))
+      common.push({
+        loss: `visitors of the private entry point ${one.name} get the scheme and middlewares of the public ones`,
+      });
   if (isPrivate && used.length === 0)
     return [
       {
@@ -98,7 +116,17 @@ function routerPartsOf(options: RouterOptions, namespace: string, around: Traefi
     ];
 
   const byScheme = Map.groupBy(used, schemeOf);
-  const redirect = isPrivate ? undefined : settings.entryPoints.find(({ publicPort }) => publicPort === 80)?.redirect;
+  const nearby = isPrivate
+    ? waysTo(used).flatMap(({ entryPoints }) => entryPoints)
+    : settings.entryPoints.filter((one) => reach.of(one) === 'public');
+  const redirect = nearby.find(({ publicPort }) => publicPort === 80)?.redirect;
+  if (
+    used.some(
+      (one) =>
+        (one.publicPort === 80 || one.redirect !== undefined) && one.redirect?.isPermanent !== redirect?.isPermanent,
+    )
+  )
+    common.push(unknown('its entry points have different redirects'));
   // The redirect of an entry point comes before all routers, also those that are only for HTTPS.
   const isRedirected = redirect !== undefined && byScheme.size > 0;
   const [only] = byScheme.keys();
@@ -114,8 +142,16 @@ function routerPartsOf(options: RouterOptions, namespace: string, around: Traefi
     const behaviors = [...common, ...(scheme === 'https' ? tlsBehaviorsOf(options, first, namespace, cluster) : [])];
     if (isOnOwnPort(first) && first.publicPort !== undefined && more.length === 0)
       behaviors.push({ loss: `it answers at port ${scheme === 'https' ? 443 : 80} instead of ${first.publicPort}` });
-    if (more.some(({ middlewares }) => middlewares.join() !== first.middlewares.join()))
-      behaviors.push({ ...unknown('its entry points have different middlewares'), protection: 'unknown' });
+    if (
+      more.some(
+        ({ middlewares, tlsOptions }) =>
+          middlewares.join() !== first.middlewares.join() || tlsOptions !== first.tlsOptions,
+      )
+    )
+      behaviors.push({
+        ...unknown('its entry points have different middlewares or TLS options'),
+        protection: 'unknown',
+      });
     parts.push({
       schemes: [scheme],
       isPrivate,
@@ -130,7 +166,19 @@ function routerPartsOf(options: RouterOptions, namespace: string, around: Traefi
   }));
 }
 
-const isOnOwnPort = ({ publicPort }: TraefikEntryPoint): boolean => publicPort !== 80 && publicPort !== 443;
+const isOnOwnPort = ({ publicPort }: TraefikEntryPoint): boolean => !isWebPort(publicPort);
+
+function unclearEntryPointMessage({ name, reachedAt }: TraefikEntryPoint): string {
+  const where = reachedAt.map(({ address, port }) => `${address.name}:${port}`).join(', ');
+  return `${unclearReachMessage('entry point', name)} (it is at ${where})`;
+}
+
+/** Returns the entry points that an Ingress or IngressRoute names, in lower case. */
+export const entryPointsNamedBy = ({ metadata, spec }: ExportedObject): string[] =>
+  [
+    ...commaListOf(metadata?.annotations?.[`${TRAEFIK_PREFIX}router.entrypoints`]),
+    ...textsOf(recordOf(spec)['entryPoints']),
+  ].map((name) => name.toLowerCase());
 
 function entryRedirectOf(isPermanent: boolean): OldBehavior {
   const { annotations = {} } = httpsRedirectOf(isPermanent);

@@ -1,11 +1,15 @@
 /** Reads the flags and variables of a Traefik. A flag that is in no table here makes its sites unknown. Pure. */
+import { type ControllerAddress, HOST_ADDRESS_NAME, isWebPort } from './controller-addresses.ts';
 import { commaListOf } from './export.ts';
 import type { ControllerFindings, ControllerWorkload } from './controller-workload.ts';
 import type { Scheme } from './old-routes.ts';
 
 export interface TraefikEntryPoint {
   name: string;
-  /** The port at which visitors reached it; undefined if they did not. */
+  reachedAt: { address: ControllerAddress; port: number }[];
+  /** It listens at one IP address only. */
+  isBoundToAddress: boolean;
+  /** The port at which visitors reached it, 80 or 443 before others; undefined if they did not. */
   publicPort: number | undefined;
   /** What its clients speak. */
   scheme: Scheme;
@@ -85,14 +89,15 @@ function entryPointOf(
 ): TraefikEntryPoint {
   const prefix = `entrypoints.${name}.`;
   const flag = (rest: string): string | undefined => flags.get(prefix + rest);
-  const [, digits, transport] = /:(\d+)(?:\/(tcp|udp))?$/.exec(flag('address') ?? '') ?? [];
-  const port = Number(digits);
-  const exposed = workload?.publicPorts === undefined ? (USUAL_PORTS[port] ?? port) : workload.publicPorts.get(port);
-  const publicPort = transport === 'udp' ? undefined : exposed;
+  const [, ip = '', digits, transport] = /^(.*):(\d+)(?:\/(tcp|udp))?$/.exec(flag('address') ?? '') ?? [];
+  const reachedAt = transport === 'udp' ? [] : addressesLeadingTo(Number(digits), workload);
+  const publicPort = (reachedAt.find(({ port }) => isWebPort(port)) ?? reachedAt[0])?.port;
   const hasTls = flag('http.tls') !== 'false' && [...flags.keys()].some((key) => key.startsWith(`${prefix}http.tls`));
   const isRedirecting = flag('http.redirections.entrypoint.to') !== undefined;
   return {
     name,
+    reachedAt,
+    isBoundToAddress: !['', '0.0.0.0', '[::]'].includes(ip),
     publicPort,
     hasTls,
     scheme: hasTls || publicPort === 443 ? 'https' : 'http',
@@ -102,6 +107,27 @@ function entryPointOf(
     certificateResolver: flag('http.tls.certresolver'),
     redirect: isRedirecting ? { isPermanent: flag('http.redirections.entrypoint.permanent') !== 'false' } : undefined,
   };
+}
+
+const HOST: ControllerAddress = {
+  name: HOST_ADDRESS_NAME,
+  seems: 'public',
+  isInCluster: false,
+  ports: [],
+  sourceRanges: [],
+};
+
+function addressesLeadingTo(
+  containerPort: number,
+  workload: ControllerWorkload | undefined,
+): TraefikEntryPoint['reachedAt'] {
+  if (workload === undefined || workload.addresses.length === 0)
+    return [{ address: HOST, port: USUAL_PORTS[containerPort] ?? containerPort }];
+  const found = workload.addresses.flatMap((address) =>
+    address.ports.filter((one) => one.containerPort === containerPort).map(({ port }) => ({ address, port })),
+  );
+  // In the network of its node, a container need not declare a port.
+  return found.length === 0 && workload.isOnHostNetwork ? [{ address: HOST, port: containerPort }] : found;
 }
 
 function addEntryPointFindings({ name, redirect }: TraefikEntryPoint, settings: TraefikSettings): void {

@@ -109,7 +109,7 @@ test('client certificates of the default TLSOption are exposed, though no site n
   t.regex(reasons(objects, WRITTEN), /^a client without a certificate gets 400/);
 });
 
-test('an entry point at a port of its own is private, whatever its name', (t) => {
+test('an entry point to which no Service leads is private, whatever its name', (t) => {
   const objects = [site('a', 'a.example/', { entrypoints: 'side' })];
   const flags = ['--entrypoints.side.address=:9000'];
   t.is(verdicts(objects, {}, flags), 'exposed');
