@@ -30,6 +30,11 @@ export const objectOf = (apiVersion: string, kind: string, key: string, fields: 
 export const traefikObject = (kind: string, key: string, spec: object): KubeObject =>
   objectOf('traefik.io/v1alpha1', kind, key, { spec });
 
+export const inFormerGroup = (object: KubeObject): KubeObject => ({
+  ...object,
+  apiVersion: 'traefik.containo.us/v1alpha1',
+});
+
 export const secretOf = (key: string, data: Record<string, string>): KubeObject =>
   objectOf('v1', 'Secret', key, {
     data: Object.fromEntries(Object.entries(data).map(([name, text]) => [name, btoa(text)])),
@@ -52,12 +57,12 @@ export function controllerWorkload(key: string, image: string, args: readonly st
   ];
 }
 
-export const k3sTraefik = (args: readonly string[] = K3S_TRAEFIK_FLAGS): KubeObject[] => [
+export const k3sTraefik = (args: readonly string[] = K3S_TRAEFIK_FLAGS, tag = '3.7.1'): KubeObject[] => [
   objectOf('networking.k8s.io/v1', 'IngressClass', 'traefik', {
     metadata: { name: 'traefik', annotations: { 'ingressclass.kubernetes.io/is-default-class': 'true' } },
     spec: { controller: 'traefik.io/ingress-controller' },
   }),
-  ...controllerWorkload('kube-system/traefik', 'rancher/mirrored-library-traefik:3.7.1', args),
+  ...controllerWorkload('kube-system/traefik', `rancher/mirrored-library-traefik:${tag}`, args),
 ];
 
 /** A further Service of k3s's Traefik. `ports` has the port of the container for each of its own. */
@@ -72,14 +77,17 @@ export const traefikService = (name: string, ports: Record<number, number>, spec
   });
 
 /** Definitions without schemas for all the kinds that Traefik watches. */
-export const TRAEFIK_DEFINITIONS: readonly KubeObject[] = [
-  ...['IngressRoute', 'IngressRouteTCP', 'IngressRouteUDP', 'Middleware', 'MiddlewareTCP'],
-  ...['ServersTransport', 'ServersTransportTCP', 'TLSOption', 'TLSStore', 'TraefikService'],
-].map((kind) => {
-  const plural = `${kind.toLowerCase()}s`;
-  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
-  const versions = [{ name: 'v1alpha1', served: true, storage: true, schema }];
-  return objectOf('apiextensions.k8s.io/v1', 'CustomResourceDefinition', `${plural}.traefik.io`, {
-    spec: { group: 'traefik.io', scope: 'Namespaced', names: { kind, plural }, versions },
+export const traefikDefinitionsOf = (group: string): KubeObject[] =>
+  [
+    ...['IngressRoute', 'IngressRouteTCP', 'IngressRouteUDP', 'Middleware', 'MiddlewareTCP'],
+    ...['ServersTransport', 'ServersTransportTCP', 'TLSOption', 'TLSStore', 'TraefikService'],
+  ].map((kind) => {
+    const plural = `${kind.toLowerCase()}s`;
+    const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+    const versions = [{ name: 'v1alpha1', served: true, storage: true, schema }];
+    return objectOf('apiextensions.k8s.io/v1', 'CustomResourceDefinition', `${plural}.${group}`, {
+      spec: { group, scope: 'Namespaced', names: { kind, plural }, versions },
+    });
   });
-});
+
+export const TRAEFIK_DEFINITIONS: readonly KubeObject[] = traefikDefinitionsOf('traefik.io');

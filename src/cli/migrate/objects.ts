@@ -69,8 +69,8 @@ export class ExportedObjects {
       const given = await this.#decode(value, kind);
       const namespace = CLUSTER_SCOPED.test(kind) ? {} : { namespace: given.metadata?.namespace ?? 'default' };
       const object = { ...given, kind, metadata: { ...given.metadata, ...namespace } };
-      // An old class may be given together with the one that takes its place.
-      const key = `${exportedTitleOf(object)} ${textOf(recordOf(value['spec'])['controller'])}`;
+      // An old class may be given together with the one that takes its place, and Traefik has its kinds in two groups.
+      const key = `${ADD_ON_KINDS.test(kind) ? group : ''} ${exportedTitleOf(object)} ${textOf(recordOf(value['spec'])['controller'])}`;
       const before = recordOf(this.#objects.get(key));
       const contentOf = (one: Record<string, unknown>): string =>
         JSON.stringify([one['spec'], one['data'], recordOf(one['metadata'])['annotations']]);

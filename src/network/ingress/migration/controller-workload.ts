@@ -35,9 +35,12 @@ export interface ControllerWorkload {
   /** Empty if the export does not show how visitors reached it. */
   addresses: ControllerAddress[];
   isOnHostNetwork: boolean;
+  isScaledToZero: boolean;
 }
 
-export type WorkloadObject = KubeObject & { spec?: { template?: { metadata?: ObjectMeta; spec?: PodSpec } } };
+export type WorkloadObject = KubeObject & {
+  spec?: { replicas?: number; template?: { metadata?: ObjectMeta; spec?: PodSpec } };
+};
 
 export function findControllerWorkloads(cluster: ClusterExport): ControllerWorkload[] {
   return cluster.ofKind<WorkloadObject>('Deployment', 'DaemonSet', 'StatefulSet').flatMap((object) => {
@@ -69,6 +72,7 @@ export function findControllerWorkloads(cluster: ClusterExport): ControllerWorkl
           services,
           addresses: findControllerAddresses(container, services, isOnHostNetwork),
           isOnHostNetwork,
+          isScaledToZero: object.spec?.replicas === 0,
         },
       ];
     });

@@ -19,7 +19,8 @@ import { addControllerFlags, type TranslatedControllerConfig } from './controlle
 import { instanceOf, readControllerSettings } from './controller-of-class.ts';
 import { findPolicyThatLimitsVisitors } from './controller-policies.ts';
 import type { ControllerWorkload } from './controller-workload.ts';
-import { type ClusterExport, type ExportedObject, recordOf, textOf } from './export.ts';
+import { type ClusterExport, type ExportedObject, recordOf, recordsOf, textOf } from './export.ts';
+import { findObjectsInEffect, type IgnoredSite } from './in-effect.ts';
 import { allowlistOfAddresses, protectionsAmong, routesOfNginxIngresses } from './nginx-routes.ts';
 import type { OldBehavior, OldRoute } from './old-routes.ts';
 import {
@@ -32,7 +33,13 @@ import {
   unclearReachMessage,
 } from './reach.ts';
 import { judgeTraefikReach } from './traefik-reach.ts';
-import { entryPointsNamedBy, routesOfIngressRoute, routesOfTraefikIngress, TRAEFIK_WAYS } from './traefik-routes.ts';
+import {
+  entryPointsNamedBy,
+  routesOfIngressRoute,
+  routesOfTraefikIngress,
+  TRAEFIK_WAYS,
+  whyRouteIsRefused,
+} from './traefik-routes.ts';
 import { readTraefikSettings } from './traefik-settings.ts';
 
 export interface OldController extends TranslatedControllerConfig {
@@ -42,6 +49,8 @@ export interface OldController extends TranslatedControllerConfig {
   /** Its Ingresses and IngressRoutes. */
   sites: readonly ExportedObject[];
   routes: readonly OldRoute[];
+  /** Those of `sites` that it ignored, in whole or in part. What it ignored has no route. */
+  ignored: readonly IgnoredSite[];
 }
 
 export const isOurClass = ({ spec }: IngressClass): boolean => spec?.controller === INGRESS_CONTROLLER_NAME;
@@ -76,6 +85,7 @@ export function readOldControllers(
       kind: kindOf(old),
       sites: sitesOf.get(old) ?? [],
       workload: workloadOf.get(old),
+      workloads,
       config: configs.get(old),
       reach: reaches[i] ?? 'unclear',
     }),
@@ -150,10 +160,21 @@ function sitesByClass(
   for (const route of cluster.ofKind('IngressRoute')) {
     const named =
       textOf(recordOf(route.spec)['ingressClassName']) ?? route.metadata?.annotations?.['kubernetes.io/ingress.class'];
-    add(named ?? traefik ?? 'traefik', route);
+    // A name that neither a class nor a Traefik has makes no controller of its own.
+    const isKnown =
+      named !== undefined &&
+      (workloads.filter(({ kind }) => kind === 'traefik').length !== 1 ||
+        byName.has(named) ||
+        isClassOfTraefikFlag(named, workloads));
+    add(isKnown ? named : (traefik ?? 'traefik'), route);
   }
   return sites;
 }
+
+const isClassOfTraefikFlag = (className: string, workloads: readonly ControllerWorkload[]): boolean =>
+  workloads.some(({ flags }) =>
+    [...flags].some(([name, value]) => /^providers\..*\.ingressclass$/i.test(name) && value === className),
+  );
 
 /** The name of ingress-nginx's controller is free, so its labels and its flags count too. */
 function controllerKindOf(
@@ -161,10 +182,8 @@ function controllerKindOf(
   workloads: readonly ControllerWorkload[],
 ): OldController['kind'] {
   const controller = spec?.controller ?? metadata.name ?? '';
-  const isNamedByTraefik = workloads.some(({ flags }) =>
-    [...flags].some(([name, value]) => /^providers\..*\.ingressclass$/i.test(name) && value === metadata.name),
-  );
-  if (controller.includes('traefik') || (spec === undefined && isNamedByTraefik)) return 'traefik';
+  if (controller.includes('traefik') || (spec === undefined && isClassOfTraefikFlag(controller, workloads)))
+    return 'traefik';
   const isNginx =
     spec === undefined ||
     (controller.includes('nginx') && !controller.startsWith('nginx.org')) ||
@@ -199,6 +218,7 @@ interface ControllerParts extends Pick<OldController, 'kind' | 'sites'> {
   cluster: ClusterExport;
   choices: ReachChoices;
   workload: ControllerWorkload | undefined;
+  workloads: readonly ControllerWorkload[];
   config: TranslatedControllerConfig | undefined;
   reach: Reach;
 }
@@ -206,8 +226,16 @@ interface ControllerParts extends Pick<OldController, 'kind' | 'sites'> {
 function controllerOf(old: IngressClass, parts: ControllerParts): OldController {
   const { kind, sites, workload, reach, choices } = parts;
   const { name = '' } = old.metadata;
-  const { settings, routes, openAddresses } = kind === 'traefik' ? traefikPartsOf(name, parts) : nginxPartsOf(parts);
+  const inEffect = findObjectsInEffect(parts);
+  const living = { ...parts, cluster: inEffect.cluster, sites: inEffect.sites };
+  const {
+    settings,
+    routes,
+    openAddresses,
+    refused = [],
+  } = kind === 'traefik' ? traefikPartsOf(name, living) : nginxPartsOf(living);
   const { annotations, unknowns } = settings;
+  unknowns.push(...inEffect.unknowns);
   if (kind === 'other') unknowns.push(`the ways and settings of the controller ${old.spec?.controller}`);
   else if (workload === undefined)
     unknowns.push(
@@ -244,12 +272,20 @@ function controllerOf(old: IngressClass, parts: ControllerParts): OldController 
     isPrivate: route.isPrivate || isPrivate,
     behaviors: [...ofClass.map((one) => ({ ...one, isOfClass: true as const })), ...route.behaviors],
   });
-  return { ...settings, kind, proposed, sites, routes: routes.map(inClass) };
+  return {
+    ...settings,
+    kind,
+    proposed,
+    sites,
+    routes: routes.map(inClass),
+    ignored: [...inEffect.ignored, ...refused],
+  };
 }
 
 interface SettingsAndRoutes {
   settings: TranslatedControllerConfig;
   routes: OldRoute[];
+  refused?: IgnoredSite[];
   /** The addresses whose place the class takes. */
   openAddresses: readonly ControllerAddress[];
 }
@@ -286,7 +322,8 @@ function traefikPartsOf(className: string, parts: ControllerParts): SettingsAndR
   const read = readTraefikSettings(workload);
   const { changes, unknowns, nodeSettings } = read;
   const isStrict = read.flag('providers.kubernetesingress.strictprefixmatching') === 'true';
-  const store = cluster.ofKind('TLSStore').find(({ metadata }) => metadata?.name === 'default');
+  const [store, rival] = cluster.ofKind('TLSStore').filter(({ metadata }) => metadata?.name === 'default');
+  if (rival !== undefined) unknowns.push('the default certificate: several TLSStores are called default');
   const { defaultCertificate, ...rest } = recordOf(store?.spec);
   const secretName = textOf(recordOf(defaultCertificate)['secretName']);
   if (secretName !== undefined)
@@ -297,24 +334,14 @@ function traefikPartsOf(className: string, parts: ControllerParts): SettingsAndR
     });
   if (Object.keys(rest).length > 0)
     unknowns.push(`which hosts get a certificate from ${Object.keys(rest).join(', ')} of the TLSStore default`);
-  for (const [provider, kind] of [
-    ['kubernetesingress', 'Ingress'],
-    ['kubernetescrd', 'IngressRoute'],
-  ] as const) {
-    const only = read.flag(`providers.${provider}.ingressclass`) ?? 'traefik';
-    if (
-      only !== 'traefik' &&
-      sites.some((one) => one.kind === kind && ingressClassNameOf(one as Ingress) === undefined)
-    )
-      unknowns.push(
-        `whether ${workload?.title} served the objects without a class: it is limited to the class ${only}`,
-      );
-    const isOn = [...(workload?.flags.keys() ?? [])].some((flag) =>
-      flag.toLowerCase().startsWith(`providers.${provider}`),
-    );
-    if (workload !== undefined && workload.flags.size > 0 && !isOn && sites.some((one) => one.kind === kind))
-      unknowns.push(`whether ${workload.title} served objects of the kind ${kind}: it lacks --providers.${provider}`);
-  }
+  const refused = sites.flatMap((site) =>
+    recordsOf(recordOf(site.spec)['routes']).flatMap((route, i) => {
+      const why = whyRouteIsRefused(route, read);
+      return why === undefined ? [] : { site, why: `Traefik refused its route ${i + 1}, since ${why}` };
+    }),
+  );
+  if (refused.length > 0 && read.release === undefined)
+    unknowns.push("whether rules in the syntax of Traefik 2 were served: give Traefik's image a tag with the version");
   // The chart calls its class `traefik`, and the entry point of the dashboard too. Only the class is meant to be public.
   const publicNames = choices.publicNames?.filter((name) => name !== 'traefik');
   const reach = judgeTraefikReach(read.entryPoints, new Set(sites.flatMap(entryPointsNamedBy)), {
@@ -341,6 +368,7 @@ function traefikPartsOf(className: string, parts: ControllerParts): SettingsAndR
       nodeSettings,
     },
     routes,
+    refused,
     openAddresses: reach.openAddresses,
   };
 }

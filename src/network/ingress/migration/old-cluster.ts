@@ -29,7 +29,7 @@ import { planIngresses, withAnnotations, withoutClusterState } from './plan.ts';
 import { ADDRESS_PLACEHOLDER, type ReachChoices } from './reach.ts';
 import { compareRequests, type NewSite } from './requests.ts';
 import { reviewRoutingTable } from './review.ts';
-import { addControllerFindings, addReviewFindings, addSiteFindings } from './site-findings.ts';
+import { addControllerFindings, addIgnoredSiteFindings, addReviewFindings, addSiteFindings } from './site-findings.ts';
 
 export interface ClassProposal {
   class: IngressClass;
@@ -178,7 +178,10 @@ function judge({ cluster, controllers, classes, moved, ingresses, secrets, optio
     if (controller !== undefined)
       addSiteFindings(findings, now, { review, controller, cluster, classes, secrets, ...options });
   }
-  for (const controller of controllers) addControllerFindings(findings, controller, { ingresses, ...options });
+  for (const controller of controllers) {
+    addControllerFindings(findings, controller, { ingresses, ...options });
+    addIgnoredSiteFindings(findings, controller, options);
+  }
 
   const table = mergeRoutingTables(
     ofIngresses,

@@ -42,7 +42,7 @@ export const withAnnotations = <T extends KubeObject>(object: T, more: Readonly<
 export function planIngresses(controllers: readonly OldController[]): PlannedIngresses {
   const ingresses = new Map<Ingress, Ingress>();
   const secrets = new Map<string, Secret>();
-  for (const { kind, proposed, sites, routes } of controllers) {
+  for (const { kind, proposed, sites, routes, ignored } of controllers) {
     const routesOf = Map.groupBy(routes, ({ ingress }) => ingress);
     for (const site of sites)
       if (site.kind === 'Ingress' && !routesOf.has(site as Ingress)) routesOf.set(site as Ingress, []);
@@ -56,6 +56,9 @@ export function planIngresses(controllers: readonly OldController[]): PlannedIng
         continue;
       const annotations = mergedAnnotationsOf(behaviors);
       if (kind === 'traefik') Object.assign(annotations, traefikAnnotationsOf(old, own, behaviors));
+      // Its chart will create an ignored Ingress again, so leaving it out would not keep it from being served.
+      const dead = ignored.find(({ site }) => site === old);
+      if (dead !== undefined) annotations[CLOSED_ANNOTATION] = `${dead.why}; delete it`;
       for (const { secret } of behaviors) if (secret !== undefined) secrets.set(exportedKeyOf(secret), secret);
       const { name = '' } = proposed.metadata;
       const needsClass = ingressClassNameOf(old) === undefined && name !== INGRESS_CLASS_NAME;

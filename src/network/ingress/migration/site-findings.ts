@@ -7,7 +7,7 @@ import { CLASS_ADDRESSES_ANNOTATION } from '../class/entrance.ts';
 import { certificateHostsOf, coversHost } from '../ingress-certificates.ts';
 import type { NodeSettingNeed } from './controller-workload.ts';
 import type { OldController } from './controllers.ts';
-import { type ClusterExport, exportedKeyOf } from './export.ts';
+import { type ClusterExport, exportedKeyOf, exportedTitleOf } from './export.ts';
 import type { SiteFindings } from './findings.ts';
 import { ADDRESS_PLACEHOLDER } from './reach.ts';
 import type { NewSite } from './requests.ts';
@@ -136,6 +136,21 @@ const WITHOUT_SETTING: Readonly<Record<NodeSettingNeed['key'], string>> = {
   defaultCertificate:
     'hosts without their own certificate get one that no browser trusts, until the nodes have the setting ingress.defaultCertificate',
 };
+
+export function addIgnoredSiteFindings(
+  findings: SiteFindings,
+  { ignored, routes }: OldController,
+  { isWritten, isComplete }: { isWritten: boolean; isComplete: boolean },
+): void {
+  for (const { site, why, isOfOtherClass } of ignored) {
+    // An upgrade of Traefik leaves a twin in the former API group. The verdict of that name is the living one's.
+    if (routes.some((route) => route.site !== site && exportedTitleOf(route.site) === exportedTitleOf(site))) continue;
+    if (site.kind !== 'Ingress') findings.add(site, 'changed', `what had no effect is left out: ${why}`);
+    else if (!isWritten) findings.add(site, 'exposed', `it had no effect, and takes effect here: ${why}`);
+    if (isOfOtherClass === true && !isComplete)
+      findings.add(site, 'unknown', 'whether a controller served it that is not in the files');
+  }
+}
 
 export function addControllerFindings(
   findings: SiteFindings,

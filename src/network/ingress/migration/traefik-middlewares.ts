@@ -6,8 +6,9 @@
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { REDIRECT_CODE_ANNOTATION, STRICT_TRANSPORT_ANNOTATION, STRIP_PREFIX_ANNOTATION } from '../own-annotations.ts';
 import { parseServiceDnsName } from '../pools.ts';
-import { type ClusterExport, exportedTitleOf, otherFieldsOf, recordOf, textOf, textsOf } from './export.ts';
+import { type ClusterExport, exportedTitleOf, otherFieldsOf, recordOf, recordsOf, textOf, textsOf } from './export.ts';
 import { annotationsOf, type OldBehavior, type ProtectionKind } from './old-routes.ts';
+import type { TraefikSettings } from './traefik-settings.ts';
 import { objectsNamed, referenceOfLink } from './traefik.ts';
 
 type Fields = Record<string, unknown>;
@@ -233,6 +234,17 @@ const CHAINED_MAX = 64;
 
 const unknownBehavior = (loss: string): OldBehavior => ({ loss, protection: 'unknown', isUnknown: true });
 
+/** A route that Traefik refused stays closed. It keeps its place, since its owner most likely meant to protect that path. */
+export const refusedByTraefik = (why: string): OldBehavior => ({
+  loss: `Traefik refused it, since ${why}`,
+  protection: 'unknown',
+});
+
+/** Whether a reference from the namespace `home` needs `allowCrossNamespace`, which is off. */
+export const isForbiddenLink = ({ name, namespace }: Fields, home: string, settings: TraefikSettings): boolean =>
+  !settings.isOn('providers.kubernetescrd.allowcrossnamespace') &&
+  ((namespace || home) !== home || textOf(name)?.endsWith('@kubernetescrd') === true);
+
 function behaviorOfType(title: string, [name, given]: [string, unknown], around: Around): OldBehavior {
   const type = MIDDLEWARE_TYPES.get(name);
   if (type === undefined)
@@ -257,7 +269,7 @@ function behaviorOfType(title: string, [name, given]: [string, unknown], around:
 export function behaviorsOfMiddlewares(
   references: readonly string[],
   namespace: string,
-  cluster: ClusterExport,
+  { cluster, settings }: { cluster: ClusterExport; settings: TraefikSettings },
 ): OldBehavior[] {
   const behaviors: OldBehavior[] = [];
   const due = [...references];
@@ -272,6 +284,11 @@ export function behaviorsOfMiddlewares(
       continue;
     }
     const home = found.metadata?.namespace ?? '';
+    const links = recordsOf(recordOf(recordOf(found.spec)['chain'])['middlewares']);
+    if (otherFieldsOf(recordOf(found.spec), []).length !== 1)
+      behaviors.push(refusedByTraefik(`${exportedTitleOf(found)} does not have exactly one type`));
+    if (links.some((link) => isForbiddenLink(link, home, settings)))
+      behaviors.push(refusedByTraefik(`${exportedTitleOf(found)} names a Middleware of another namespace`));
     for (const entry of Object.entries(recordOf(found.spec)))
       if (entry[0] === 'chain')
         due.unshift(...[recordOf(entry[1])['middlewares']].flat().map((link) => referenceOfLink(link, home)));

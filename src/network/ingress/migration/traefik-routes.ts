@@ -24,9 +24,16 @@ import {
 import { allowlistOfAddresses } from './nginx-routes.ts';
 import { annotationsOf, type OldBehavior, type OldPath, type OldRoute, type Scheme } from './old-routes.ts';
 import { unclearReachMessage } from './reach.ts';
-import { behaviorsOfMiddlewares, behaviorsOfTlsOption, httpsRedirectOf, SNIPPET } from './traefik-middlewares.ts';
+import {
+  behaviorsOfMiddlewares,
+  behaviorsOfTlsOption,
+  httpsRedirectOf,
+  isForbiddenLink,
+  refusedByTraefik,
+  SNIPPET,
+} from './traefik-middlewares.ts';
 import type { TraefikReach } from './traefik-reach.ts';
-import { parseTraefikRule } from './traefik-rule.ts';
+import { parseTraefikRule, whyTraefikRefusesRule } from './traefik-rule.ts';
 import type { TraefikEntryPoint, TraefikSettings } from './traefik-settings.ts';
 import { referenceOfLink } from './traefik.ts';
 
@@ -71,11 +78,11 @@ const unknown = (loss: string): OldBehavior => ({ loss, isUnknown: true });
 /** Traefik makes one router for each entry point. They are grouped by scheme, since that is all that a request shows here. */
 function routerPartsOf(options: RouterOptions, namespace: string, around: TraefikSurroundings): RouterParts[] {
   const { cluster, settings, reach } = around;
-  const named = options.entryPoints.map((name) => name.toLowerCase());
+  const named = options.entryPoints;
   const defaults = settings.entryPoints.filter(({ isDefault }) => isDefault);
   const attached =
     named.length > 0
-      ? settings.entryPoints.filter(({ name }) => named.includes(name))
+      ? settings.entryPoints.filter(({ exactName }) => named.includes(exactName))
       : (defaults.length > 0 ? defaults : settings.entryPoints).filter(({ name }) => name !== 'traefik');
   // A router with TLS ignores plain HTTP, and one without it ignores TLS.
   const answering = attached.filter(
@@ -87,10 +94,11 @@ function routerPartsOf(options: RouterOptions, namespace: string, around: Traefi
     reach.ways.filter(({ entryPoints }) => those.some((one) => entryPoints.includes(one)));
   const visited = answering.filter((one) => waysTo([one]).length > 0);
   const isPrivate =
-    open.length === 0 && (answering.length > 0 || named.some((name) => !attached.some((one) => one.name === name)));
+    open.length === 0 &&
+    (answering.length > 0 || named.some((name) => !attached.some((one) => one.exactName === name)));
   const schemeOf = (one: TraefikEntryPoint): Scheme => (options.hasTls || one.hasTls ? 'https' : 'http');
   const used = isPrivate ? (visited.length > 0 ? visited : answering) : open;
-  const own = behaviorsOfMiddlewares(options.middlewares, namespace, cluster);
+  const own = behaviorsOfMiddlewares(options.middlewares, namespace, around);
   const common = unclear.map((one) => unknown(unclearEntryPointMessage(one)));
   if (isPrivate) {
     const addresses = waysTo(used).map(({ address }) => address);
@@ -155,7 +163,7 @@ function routerPartsOf(options: RouterOptions, namespace: string, around: Traefi
     parts.push({
       schemes: [scheme],
       isPrivate,
-      behaviors: [...behaviors, ...behaviorsOfMiddlewares(first.middlewares, namespace, cluster), ...own],
+      behaviors: [...behaviors, ...behaviorsOfMiddlewares(first.middlewares, namespace, around), ...own],
     });
   }
   return parts.map((part) => ({
@@ -256,7 +264,7 @@ function backendBehaviorsOf(
   backend: IngressBackend,
   namespace: string,
   { cluster, settings }: TraefikSurroundings,
-  scheme?: string,
+  { provider, scheme }: { provider: 'ingress' | 'crd'; scheme?: string | undefined },
 ): OldBehavior[] {
   const key = `${namespace}/${backend.service?.name}`;
   const service = cluster.find<Service>('Service', key);
@@ -266,9 +274,11 @@ function backendBehaviorsOf(
     (one) => one.startsWith(TRAEFIK_PREFIX) && !SERVICE_ANNOTATIONS.test(one),
   );
   if (others.length > 0) behaviors.push(unknown(`what ${others.join(', ')} of Service ${key} does`));
-  const allowsNames = ['ingress', 'crd'].some(
-    (one) => settings.flag(`providers.kubernetes${one}.allowexternalnameservices`) === 'true',
-  );
+  const { name, number } = backend.service?.port ?? {};
+  const hasPort = service.spec?.ports?.some((one) => (number === undefined ? one.name === name : one.port === number));
+  if (hasPort !== true && (service.spec?.type !== 'ExternalName' || provider === 'ingress'))
+    behaviors.push(refusedByTraefik(`the Service ${key} has no port ${number ?? name}`));
+  const allowsNames = settings.isOn(`providers.kubernetes${provider}.allowexternalnameservices`);
   if (service.spec?.type === 'ExternalName' && !allowsNames)
     behaviors.push({ loss: `Traefik refused to lead to the ExternalName Service ${key}`, protection: 'unknown' });
   const isTls = (scheme ?? traefikProtocolOf(backend, namespace, { service: () => service })) === 'https';
@@ -298,6 +308,12 @@ export function routesOfTraefikIngress(ingress: Ingress, around: TraefikSurround
     (key) => key.startsWith(TRAEFIK_PREFIX) && !ROUTER_ANNOTATIONS.test(key),
   );
   const doubts = others.length === 0 ? [] : [unknown(`what ${others.join(', ')} does`)];
+  if (!/^-?\d+$/.test(router('priority') ?? '0') || !/^(?:true|false)$/.test(router('tls') ?? 'true'))
+    doubts.push(
+      unknown(
+        'whether Traefik could read its annotations: router.priority must be a number, and router.tls true or false',
+      ),
+    );
   const parts = routerPartsOf(options, namespace, around);
   const isStrict = around.settings.flag('providers.kubernetesingress.strictprefixmatching') === 'true';
   const routesOf = (host: string, path: OldPath, backend: IngressBackend, priority: number): OldRoute[] =>
@@ -309,7 +325,11 @@ export function routesOfTraefikIngress(ingress: Ingress, around: TraefikSurround
       path,
       backend,
       priority: Number(router('priority')) || priority,
-      behaviors: [...part.behaviors, ...doubts, ...backendBehaviorsOf(backend, namespace, around)],
+      behaviors: [
+        ...part.behaviors,
+        ...doubts,
+        ...backendBehaviorsOf(backend, namespace, around, { provider: 'ingress' }),
+      ],
     }));
   const { rules = [], defaultBackend } = ingress.spec ?? {};
   return [
@@ -369,7 +389,7 @@ function backendOfRoute(
   };
   const scheme = textOf(service['scheme']);
   const others = [...otherFieldsOf(service, SERVICE_FIELDS), ...(passHostHeader === false ? ['passHostHeader'] : [])];
-  const behaviors = backendBehaviorsOf(backend, namespace, around, scheme);
+  const behaviors = backendBehaviorsOf(backend, namespace, around, { provider: 'crd', scheme });
   if (others.length > 0) behaviors.push(unknown(`what ${others.join(', ')} of its Service does`));
   if (scheme !== undefined)
     behaviors.push(
@@ -378,12 +398,23 @@ function backendOfRoute(
   return { backend, behaviors };
 }
 
+/** Returns why Traefik makes no router of an entry in an IngressRoute's `routes`. An unknown release is taken for the newest. */
+export function whyRouteIsRefused(
+  { kind, match, syntax }: Record<string, unknown>,
+  settings: TraefikSettings,
+): string | undefined {
+  const isThird = (settings.release ?? '3') === '3';
+  if (kind !== 'Rule' && (kind !== undefined || !isThird)) return 'its kind is not Rule';
+  const isFormer = !isThird || (syntax ?? settings.flag('core.defaultrulesyntax')) === 'v2';
+  return whyTraefikRefusesRule(textOf(match) ?? '', isFormer ? 'v2' : 'v3');
+}
+
 export function routesOfIngressRoute(site: ExportedObject, around: TraefikSurroundings): OldRoute[] {
   const { namespace = '', name = '' } = site.metadata ?? {};
   const spec = recordOf(site.spec);
   const tls = recordOf(spec['tls']);
-  const allowsOthers = around.settings.flag('providers.kubernetescrd.allowcrossnamespace') === 'true';
   return recordsOf(spec['routes']).flatMap((route, i) => {
+    if (whyRouteIsRefused(route, around.settings) !== undefined) return [];
     const links = recordsOf(route['middlewares']);
     const options: RouterOptions = {
       entryPoints: textsOf(spec['entryPoints']),
@@ -408,11 +439,8 @@ export function routesOfIngressRoute(site: ExportedObject, around: TraefikSurrou
     ];
     const more: OldBehavior[] = [...behaviors];
     if (others.length > 0) more.push({ ...unknown(`what ${others.join(', ')} does`), protection: 'unknown' });
-    if (!allowsOthers && links.some(({ namespace: home = namespace }) => home !== namespace))
-      more.push({
-        loss: 'Traefik refused it, since it names a Middleware of another namespace',
-        protection: 'unknown',
-      });
+    if ([...links, ...recordsOf(tls['options'])].some((link) => isForbiddenLink(link, namespace, around.settings)))
+      more.push(refusedByTraefik('it names a Middleware or TLSOption of another namespace'));
     const ingress = ingressOfTerms({ namespace, name: `${name}-route-${i + 1}` }, terms, {
       backend: backend ?? { service: { name: 'none', port: { number: 80 } } },
       className: around.className,

@@ -63,6 +63,52 @@ export function parseTraefikRule(rule: string): readonly TraefikRuleTerm[] {
   return isBroken || at !== tokens.length ? ANYTHING : terms;
 }
 
+const MATCHERS_OF_SYNTAX = {
+  v2: [
+    'Host',
+    'HostHeader',
+    'HostRegexp',
+    'ClientIP',
+    'Path',
+    'PathPrefix',
+    'Method',
+    'Headers',
+    'HeadersRegexp',
+    'Query',
+  ],
+  v3: [
+    'Host',
+    'HostRegexp',
+    'ClientIP',
+    'Path',
+    'PathPrefix',
+    'PathRegexp',
+    'Method',
+    'Header',
+    'HeaderRegexp',
+    'Query',
+    'QueryRegexp',
+  ],
+};
+
+/** Returns why Traefik makes no router of a rule. What else it refuses is conditional here, and so never the same. */
+export function whyTraefikRefusesRule(rule: string, syntax: keyof typeof MATCHERS_OF_SYNTAX): string | undefined {
+  const known = MATCHERS_OF_SYNTAX[syntax].flatMap((one) => [
+    one,
+    one.toLowerCase(),
+    one.toUpperCase(),
+    one.charAt(0) + one.slice(1).toLowerCase(),
+  ]);
+  let matcher = '';
+  for (const [, mark, word] of rule.trim().matchAll(TOKEN)) {
+    if (word !== undefined && !known.includes(word)) return `the syntax ${syntax} has no ${word}`;
+    matcher = word ?? matcher;
+    if (mark === ',' && syntax === 'v3' && !/^(?:header|query)/i.test(matcher))
+      return `${matcher} takes one value in the syntax v3`;
+  }
+  return undefined;
+}
+
 function termOf(matcher: string, value: string): TraefikRuleTerm {
   const name = matcher.toLowerCase();
   if (name === 'host' && /^[a-z0-9.-]+$/i.test(value)) return { host: value.toLowerCase() };

@@ -5,7 +5,10 @@ import type { ControllerFindings, ControllerWorkload } from './controller-worklo
 import type { Scheme } from './old-routes.ts';
 
 export interface TraefikEntryPoint {
+  /** In lower case. */
   name: string;
+  /** As a router must spell it. */
+  exactName: string;
   reachedAt: { address: ControllerAddress; port: number }[];
   /** It listens at one IP address only. */
   isBoundToAddress: boolean;
@@ -22,7 +25,16 @@ export interface TraefikEntryPoint {
   redirect: { isPermanent: boolean } | undefined;
 }
 
+/** The releases that differ in the objects and rules which they accept. */
+export type TraefikRelease = '3' | '2.10 or 2.11' | '2.9 or older';
+
 export interface TraefikSettings extends ControllerFindings {
+  /** Undefined if the tag of its image does not say. */
+  release: TraefikRelease | undefined;
+  /** False if some of its settings may be elsewhere than in the flags and variables that were read. */
+  isRead: boolean;
+  /** Whether a section such as `providers.kubernetescrd` is turned on, by its own flag or by one below it. */
+  isOn(section: string): boolean;
   entryPoints: TraefikEntryPoint[];
   /** Returns the value of a flag, by its name in lower case. */
   flag(name: string): string | undefined;
@@ -66,6 +78,11 @@ export function readTraefikSettings(workload: ControllerWorkload | undefined): T
   }
   if (volumeMounts.some(({ mountPath }) => /^\/etc\/traefik\/?$|\/traefik\.(?:ya?ml|toml)$/.test(mountPath)))
     unknowns.push(`${workload?.title} may have its settings in a file, which was not read`);
+  const isRead = unknowns.length === 0 && !flags.has('configfile');
+  const [, major, minor = '11'] = /traefik:v?(\d+)(?:\.(\d+))?(?:[-.@]|$)/.exec(workload?.container.image ?? '') ?? [];
+  const release = ({ 3: '3', 2: Number(minor) >= 10 ? '2.10 or 2.11' : '2.9 or older' } as const)[Number(major)];
+  if (major !== undefined && release === undefined)
+    unknowns.push(`the ways of Traefik ${major}: only 2 and 3 are known`);
   const others = [...flags.keys()].filter((name) => !KNOWN_FLAGS.test(name));
   if (others.length > 0) unknowns.push(`what these flags of ${workload?.title} do: --${others.join(', --')}`);
 
@@ -73,6 +90,10 @@ export function readTraefikSettings(workload: ControllerWorkload | undefined): T
   const entryPoints = names.map((name) => entryPointOf(name, flags, workload));
   const settings: TraefikSettings = {
     entryPoints,
+    release,
+    isRead,
+    isOn: (section) =>
+      flags.get(section) !== 'false' && flags.keys().some((key) => `${key}.`.startsWith(`${section}.`)),
     flag: (name) => flags.get(name),
     unknowns,
     changes: [],
@@ -96,6 +117,11 @@ function entryPointOf(
   const isRedirecting = flag('http.redirections.entrypoint.to') !== undefined;
   return {
     name,
+    exactName:
+      workload?.flags
+        .keys()
+        .find((key) => key.toLowerCase().startsWith(prefix))
+        ?.split('.')[1] ?? name,
     reachedAt,
     isBoundToAddress: !['', '0.0.0.0', '[::]'].includes(ip),
     publicPort,

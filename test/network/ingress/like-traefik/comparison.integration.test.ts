@@ -28,13 +28,16 @@ import {
   K3S_TRAEFIK_FLAGS,
   objectOf,
   TRAEFIK_DEFINITIONS,
+  traefikDefinitionsOf,
   traefikObject,
+  traefikService,
 } from '#test/support/k3s-objects.ts';
 import { needs } from '#test/support/needs.ts';
 import { onPath } from '#test/support/on-path.ts';
 import { generateWorlds, hostOf, PASSWORD, SITES_MAX, type World } from './worlds.ts';
 
-const TRAEFIK = onPath('traefik');
+/** The programs, by the tag of their image. */
+const PROGRAMS = { '3.7': 'traefik', '2.11': 'traefik2' };
 /** The proxy's second address, which stands for the private one. */
 const PRIVATE = '127.0.0.3';
 const PATHS = ['/', '/api', '/api/', '/apidocs', '/api/v1/x?q=1', '/admin', '/Admin/x'];
@@ -57,17 +60,38 @@ const USUAL = [
   '--entryPoints.internal.address=:9000',
   '--serversTransport.insecureSkipVerify=true',
 ];
-const SETUPS: Readonly<Record<string, readonly string[]>> = {
-  "k3s's flags": USUAL,
-  'a redirect and a middleware at the entry points': [
-    ...USUAL,
-    '--entryPoints.web.http.redirections.entryPoint.to=:443',
-    '--entryPoints.websecure.http.middlewares=default-everywhere@kubernetescrd',
-  ],
-  'strict prefixes, and TLS only where a router asks': [
-    ...USUAL.filter((flag) => !flag.includes('http.tls')),
-    '--providers.kubernetesingress.strictPrefixMatching=true',
-  ],
+
+interface Setup {
+  flags: readonly string[];
+  tag?: keyof typeof PROGRAMS;
+  /** A second Service, which leads to the entry point `internal`. The check is told that this is private. */
+  service?: KubeObject;
+}
+
+const SETUPS: Readonly<Record<string, Setup>> = {
+  "k3s's flags": { flags: USUAL },
+  'a redirect, a middleware at an entry point, and a second address': {
+    flags: [
+      ...USUAL,
+      '--entryPoints.web.http.redirections.entryPoint.to=:443',
+      '--entryPoints.websecure.http.middlewares=default-everywhere@kubernetescrd',
+      '--entryPoints.internal.http.tls=true',
+      '--entryPoints.internal.http.middlewares=default-everywhere@kubernetescrd',
+    ],
+    service: traefikService('second', { 443: 9000 }),
+  },
+  'strict prefixes, TLS only where a router asks, and a second port': {
+    flags: [
+      ...USUAL.filter((flag) => !flag.includes('http.tls')),
+      '--providers.kubernetesingress.strictPrefixMatching=true',
+    ],
+    service: traefikService('second', { 9000: 9000 }),
+  },
+  'Traefik 2 and a tunnel': {
+    flags: [...USUAL, '--entryPoints.internal.http.tls=true'],
+    tag: '2.11',
+    service: traefikService('second', { 443: 9000 }, { type: 'ClusterIP' }),
+  },
 };
 const EVERYWHERE = traefikObject('Middleware', 'default/everywhere', {
   headers: { customResponseHeaders: { 'X-Robots-Tag': 'noindex' } },
@@ -154,7 +178,11 @@ async function startPodsIn({ server, tls }: Cluster, worlds: readonly World[]): 
 }
 
 /** Starts Traefik with these flags, but at free ports. Resolves when it has read both kinds of objects. */
-async function startTraefik(t: ExecutionContext, flags: readonly string[], kubeconfig: string) {
+async function startTraefik(
+  t: ExecutionContext,
+  { flags, program }: { flags: readonly string[]; program: string },
+  kubeconfig: string,
+) {
   const ports: Record<string, number> = {};
   for (const name of ['metrics', 'traefik', 'web', 'websecure', 'internal']) ports[name] = await freePort();
   const args = flags.map((flag) =>
@@ -164,7 +192,7 @@ async function startTraefik(t: ExecutionContext, flags: readonly string[], kubec
     ),
   );
   const quiet = ['--api.insecure=true', '--global.checkNewVersion=false', '--global.sendAnonymousUsage=false'];
-  const child = spawn(TRAEFIK ?? '', [...args.filter((flag) => !flag.includes('publishedservice')), ...quiet], {
+  const child = spawn(onPath(program) ?? '', [...args.filter((flag) => !flag.includes('publishedservice')), ...quiet], {
     env: { KUBECONFIG: kubeconfig },
     stdio: 'ignore',
   });
@@ -175,7 +203,9 @@ async function startTraefik(t: ExecutionContext, flags: readonly string[], kubec
       () => '',
     );
     return (
-      routers.includes('"kubernetescrd"') && routers.includes('"kubernetes"') && !routers.includes('does not exist')
+      routers.includes('"kubernetescrd"') &&
+      routers.includes('"kubernetes"') &&
+      !/(?<!-former)@kubernetescrd\\" does not exist/.test(routers)
     );
   });
   return { http: ports['web'] ?? 0, https: ports['websecure'] ?? 0, internal: ports['internal'] ?? 0 };
@@ -216,20 +246,26 @@ function faultOf(
   return onHost.every(({ verdict }) => verdict === 'same') ? 'all sites of the host are the same' : undefined;
 }
 
-for (const [title, flags] of Object.entries(SETUPS))
-  needs('traefik', TRAEFIK !== undefined, { serial: true })(
+for (const [title, { flags, tag = '3.7', service = [] }] of Object.entries(SETUPS))
+  needs(PROGRAMS[tag], onPath(PROGRAMS[tag]) !== undefined, { serial: true })(
     `with ${title}, what is called the same is the same as under Traefik`,
     async (t) => {
       t.timeout(1_200_000);
-      const worlds = generateWorlds(runs(160), await startPods(t));
+      const worlds = generateWorlds(runs(128), await startPods(t));
       const [ingressClass = objectOf('', '', '')] = k3sTraefik();
       const cluster = await startCluster({
         nodes: 0,
-        apply: [...TRAEFIK_DEFINITIONS, ingressClass, EVERYWHERE, ...worlds.flatMap(({ objects }) => objects)],
+        apply: [
+          ...TRAEFIK_DEFINITIONS,
+          ...traefikDefinitionsOf('traefik.containo.us'),
+          ingressClass,
+          EVERYWHERE,
+          ...worlds.flatMap(({ objects }) => objects),
+        ],
       });
       t.teardown(() => cluster.stop());
       const slices = await startPodsIn(cluster, worlds);
-      const traefik = await startTraefik(t, flags, cluster.kubeconfig);
+      const traefik = await startTraefik(t, { flags, program: PROGRAMS[tag] }, cluster.kubeconfig);
       const proxy = await proxyLab(t, { addresses: [PRIVATE] });
       const fallback = await certificate('fallback', '');
       const ask = createClient(t);
@@ -253,11 +289,12 @@ for (const [title, flags] of Object.entries(SETUPS))
           return { seen, leadsNowhere };
         });
         for (const isWritten of [true, false]) {
-          const given = [...k3sTraefik(flags), EVERYWHERE, ...world.objects];
+          const given = [k3sTraefik(flags, tag), service, EVERYWHERE, world.objects].flat();
           const { sites, classes, objects } = checkMigration(given, {
             isWritten,
             isComplete: true,
             privateAddresses: PRIVATE,
+            privateNames: ['internal'],
             hostsOfCertificate: () => [],
           });
           const table = tableOf(

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import type { KubeObject } from '#src/api/object.ts';
 import { VISITOR } from '#test/support/annotated-site.ts';
 import fc from '#test/support/fast-check.ts';
-import { objectOf, ROUTER, secretOf, traefikObject } from '#test/support/k3s-objects.ts';
+import { inFormerGroup, objectOf, ROUTER, secretOf, traefikObject } from '#test/support/k3s-objects.ts';
 
 const POD_LABELS = { app: 'all' };
 export const SITES_MAX = 4;
@@ -30,20 +30,47 @@ const MIDDLEWARES: Readonly<Record<string, object>> = {
   digest: { digestAuth: { secret: 'users' } },
 };
 
+/** What may keep a site from taking effect, depending on its kind and on Traefik's release. */
+const ODDITIES = [
+  'former group',
+  'former twin',
+  'former middleware',
+  'former syntax',
+  'other class',
+  'capital entry point',
+  'two types',
+  'full name',
+  'no port',
+] as const;
+
 const site = fc.record({
   kind: fc.constantFrom('Ingress', 'Ingress', 'Ingress', 'IngressRoute'),
   host: fc.constantFrom('a', 'a', 'a', 'b', 'b', 'c', '*'),
   path: fc.constantFrom('/', '/', '/', '/api', '/api/', '/admin', '/api/v1'),
   pathType: fc.constantFrom('Prefix', 'Prefix', 'ImplementationSpecific', 'Exact'),
-  entryPoints: fc.constantFrom('', '', '', 'web', 'websecure', 'websecure', 'web,websecure', 'internal'),
+  entryPoints: fc.constantFrom<string>(
+    '',
+    '',
+    '',
+    'web',
+    'websecure',
+    'websecure',
+    'web,websecure',
+    'internal',
+    'websecure,internal',
+  ),
   hasRouterTls: fc.constantFrom(false, false, true),
   hasCertificate: fc.boolean(),
   middlewares: fc.oneof(
-    fc.constant<string[]>([]),
+    fc.constantFrom<string[]>([], [], ['office'], ['login']),
     fc.shuffledSubarray(Object.keys(MIDDLEWARES), { minLength: 1, maxLength: 2 }),
   ),
   port: fc.constantFrom('plain', 'plain', 'plain', 'numbered', 'named', 'annotated'),
   priority: fc.constantFrom(0, 0, 0, 0, 0, 0, 1, 1000),
+  oddity: fc.oneof(
+    { weight: 3, arbitrary: fc.constant('none') },
+    { weight: 1, arbitrary: fc.constantFrom(...ODDITIES) },
+  ),
 });
 
 export type SiteShape = typeof site extends fc.Arbitrary<infer T> ? T : never;
@@ -64,7 +91,8 @@ export const hostOf = (label: string, namespace: string): string => `${label}.${
 
 export function generateWorlds(count: number, parts: WorldParts): World[] {
   const all = fc.sample(fc.array(site, { minLength: 1, maxLength: SITES_MAX }), { numRuns: count, unbiased: true });
-  return all.map((shapes, i) => {
+  return all.map((drawn, i) => {
+    const shapes = drawn.map(withOddity);
     const namespace = `w${i}`;
     const objects = [
       objectOf('v1', 'Namespace', namespace),
@@ -75,10 +103,33 @@ export function generateWorlds(count: number, parts: WorldParts): World[] {
       }),
       secretOf(`${namespace}/tls`, parts.certificate),
       ...Object.entries(MIDDLEWARES).map(([name, spec]) => traefikObject('Middleware', `${namespace}/${name}`, spec)),
+      inFormerGroup(traefikObject('Middleware', `${namespace}/former`, { headers: { frameDeny: true } })),
+      inFormerGroup(traefikObject('Middleware', `${namespace}/login`, { headers: { frameDeny: true } })),
+      traefikObject('Middleware', `${namespace}/two`, { ...MIDDLEWARES['frames'], ...MIDDLEWARES['strip'] }),
       ...shapes.flatMap((shape, at) => objectsOfSite(shape, { namespace, name: `s${at}` }, parts.pods[at])),
     ];
     return { namespace, shapes, objects };
   });
+}
+
+function withOddity(shape: SiteShape): SiteShape {
+  const { oddity } = shape;
+  if (oddity === 'former middleware') return { ...shape, middlewares: ['former'] };
+  if (oddity === 'two types') return { ...shape, middlewares: ['two'] };
+  if (oddity === 'capital entry point') return { ...shape, entryPoints: 'WebSecure' };
+  return oddity === 'none' || oddity === 'no port' ? shape : { ...shape, kind: 'IngressRoute' };
+}
+
+function routingObjectsOf(shape: SiteShape, metadata: { namespace: string; name: string }, port: number): KubeObject[] {
+  if (shape.kind === 'Ingress') return [ingressOf(shape, metadata, port)];
+  const route = ingressRouteOf(shape, metadata, port);
+  if (shape.oddity === 'former twin')
+    return [route, inFormerGroup(ingressRouteOf({ ...shape, path: '/admin', middlewares: [] }, metadata, port))];
+  if (shape.oddity === 'other class')
+    return [
+      { ...route, metadata: { ...metadata, annotations: { 'kubernetes.io/ingress.class': 'traefik-external' } } },
+    ];
+  return [shape.oddity === 'former group' ? inFormerGroup(route) : route];
 }
 
 function objectsOfSite(
@@ -101,7 +152,7 @@ function objectsOfSite(
         ports: [{ ...port, targetPort: isSecure ? pod?.secure : pod?.plain }],
       },
     }),
-    shape.kind === 'Ingress' ? ingressOf(shape, metadata, port.port) : ingressRouteOf(shape, metadata, port.port),
+    ...routingObjectsOf(shape, metadata, shape.oddity === 'no port' ? 81 : port.port),
   ];
 }
 
@@ -130,9 +181,12 @@ function ingressRouteOf(
   port: number,
 ): KubeObject {
   const hosts = (shape.host === '*' ? ['a', 'b'] : [shape.host]).map((one) => `Host(\`${hostOf(one, namespace)}\`)`);
+  if (shape.oddity === 'former syntax') hosts.push('Host(`x.invalid`, `y.invalid`)');
   const condition = shape.pathType === 'ImplementationSpecific' ? ` && ClientIP(\`${VISITOR}\`)` : '';
   const match = `(${hosts.join(' || ')}) && ${shape.pathType === 'Exact' ? 'Path' : 'PathPrefix'}(\`${shape.path}\`)${condition}`;
-  const middlewares = shape.middlewares.map((one) => ({ name: one }));
+  const middlewares = shape.middlewares.map((one) => ({
+    name: shape.oddity === 'full name' ? `${namespace}-${one}@kubernetescrd` : one,
+  }));
   return traefikObject('IngressRoute', `${namespace}/${name}`, {
     ...(shape.entryPoints !== '' && { entryPoints: shape.entryPoints.split(',') }),
     ...(shape.hasRouterTls && { tls: shape.hasCertificate ? { secretName: 'tls' } : {} }),
