@@ -7,6 +7,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { BackupCoverage } from './coverage.ts';
+import { parseBackupName } from './format/backup-names.ts';
 import type { BackupSettings } from './settings.ts';
 import type { WrittenBackup } from './write/backup-outcome.ts';
 import type { RecordedBackup } from './check/missing-roots.ts';
@@ -47,6 +48,8 @@ export interface BackupStatusRecord {
   retention?: string | undefined;
   /** The node that wrote the last backup. */
   node?: string | undefined;
+  /** The last backup of each other server in this directory, as `NODE=NAME NODE=NAME`. Earlier releases lack it. */
+  otherWriters?: string | undefined;
   /**
    * The number of volumes in the last backup, the bytes of their content, and the bytes that it has
    * written for them. Absent if it has no volumes.
@@ -103,6 +106,8 @@ export interface BackupStatusRecord {
    * request increments it until a backup is written.
    */
   asked?: string | undefined;
+  /** Set if that request confirms a place that has changed. It counts only beside `asked`: an earlier release leaves it behind. */
+  askedNewPlace?: string | undefined;
   /**
    * The last restore rehearsal (a test restore): its time, its namespace, and the seconds until its Pods were ready or
    * the reason why they were not.
@@ -112,6 +117,9 @@ export interface BackupStatusRecord {
   rehearsalSeconds?: string | undefined;
   rehearsalError?: string | undefined;
 }
+
+export const isNewPlaceConfirmed = ({ asked, askedNewPlace }: BackupStatusRecord): boolean =>
+  asked !== undefined && askedNewPlace !== undefined;
 
 export const formatRecordTime = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+/, '');
 
@@ -138,7 +146,7 @@ export function normalizeBackupStatus<T extends BackupLacks & Pick<BackupStatusR
 /** Returns true if the last good backup is at the place that the settings name now. */
 export function isPlaceOf({ place = '' }: BackupStatusRecord, { directory = '', s3 }: BackupSettings): boolean {
   const { from } = backupAddressOf(s3 === undefined ? { directory: directory.replace(/\/?$/, '/') } : { s3 });
-  return place.startsWith(`${from}kontiki-`);
+  return place.startsWith(from) && parseBackupName(place.slice(from.length)) !== undefined;
 }
 
 export const recordedContentOf = ({ volumes, images }: BackupStatusRecord): Required<RecordedBackup>['content'] => ({

@@ -51,7 +51,7 @@ const DATED_AHEAD: ProblemKind = {
 const GONE: ProblemKind = {
   part: 'backups',
   effect: 'The cluster could not be restored from its last backup.',
-  remedy: "Find out what deletes backups, then run 'kontiki backup now'.",
+  remedy: "Mount the share, or find out what deletes backups, then run 'kontiki backup now'.",
   afterMs: 0,
 };
 

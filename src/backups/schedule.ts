@@ -21,10 +21,12 @@ import { isRestoreRunning } from './restore/cluster-restore-record.ts';
 import { createUnusedVolumeCheck, RESTORE_VOLUMES_LEFT } from './restore/unused-volumes.ts';
 import type { BackupCoverage } from './coverage.ts';
 import { type DueBackup, dueBackup, isRehearsalDue, nextBackupMs, type StoredBackupSettings } from './due.ts';
+import { expectedPlaceIdentity, otherWritersAfter } from './place-history.ts';
 import {
   type BackupStatusRecord,
   BackupStatusWriter,
   formatRecordTime,
+  isNewPlaceConfirmed,
   isPlaceOf,
   recordedContentOf,
   lacksContent,
@@ -37,7 +39,13 @@ import {
 } from './record.ts';
 import { nextRehearsalNamespace, RESTORE_REHEARSAL_RPC, type RestoreRehearsalResult } from './check/rehearsals.ts';
 import { BACKUPS_HELD, BACKUPS_NOT_SCHEDULED, reportBackupProblems, SNAPSHOTS_LEFT } from './schedule-problems.ts';
-import { BACKUP_NOW_RPC, type BackupSettings, checkBackupSettings, readS3Credentials } from './settings.ts';
+import {
+  BACKUP_NOW_RPC,
+  type BackupNowRequest,
+  type BackupSettings,
+  checkBackupSettings,
+  readS3Credentials,
+} from './settings.ts';
 import { describeRetention } from './prune/retention.ts';
 import type { WrittenBackup } from './write/backup-outcome.ts';
 import {
@@ -128,9 +136,9 @@ export function createBackupSchedule(given: BackupScheduleOptions): BackupSchedu
     leader?.end();
     leader = undefined;
   };
-  wire.onRequest(BACKUP_NOW_RPC, async () => {
+  wire.onRequest(BACKUP_NOW_RPC, async (_from, payload) => {
     if (leader === undefined) throw new Fault('CLUSTER_NO_LEADER', 'the leader has just changed; try again', 'later');
-    await leader.recordRequest();
+    await leader.recordRequest(payload as BackupNowRequest);
     loop.soon();
     return { isRecorded: true };
   });
@@ -181,8 +189,12 @@ class LeaderSchedule {
   }
 
   /** Stores a user's request for a backup, so that a new leader still carries it out. */
-  async recordRequest(): Promise<void> {
-    await this.#status.amend((known) => ({ ...known, asked: String(Number(known.asked ?? 0) + 1) }));
+  async recordRequest(request: BackupNowRequest): Promise<void> {
+    await this.#status.amend((known) => ({
+      ...known,
+      asked: String(Number(known.asked ?? 0) + 1),
+      askedNewPlace: request?.isNewPlace === true || isNewPlaceConfirmed(known) ? 'true' : undefined,
+    }));
   }
 
   /** Returns `again` if a user has requested another backup meanwhile. */
@@ -230,7 +242,7 @@ class LeaderSchedule {
     const volumeStates = updateVolumeStates(before, { claims, found: found?.(claims), nowMs: clock.wallMs() });
     // Meanwhile a rehearsal may have finished, or a user may have requested a newer backup.
     const known = await this.#status.amend((now) => ({
-      ...(outcome === undefined ? now : { ...outcome, asked: now.asked === before.asked ? undefined : now.asked }),
+      ...(outcome === undefined ? now : { ...outcome, ...requestSince(before, now) }),
       ...uncoveredFields(covered, settings),
       volumeStates,
       overdue: this.#overdueAmong(this.#deadlinesOf({ volumeStates }, settings)),
@@ -287,10 +299,16 @@ class LeaderSchedule {
     try {
       if (settings === undefined) throw new Error(stored.invalid);
       const member = this.#memberOf(settings.node);
+      const node = nodeNameOfMember(member);
       const written = await this.#requestWhenLinked(member, {
         settings,
         credentials: await readS3Credentials(this.#options.client, settings),
-        wasApart: known.disk === 'other' && isPlaceOf(known, settings),
+        ...(isNewPlaceConfirmed(known)
+          ? { isNewPlace: true }
+          : {
+              wasApart: known.disk === 'other' && isPlaceOf(known, settings),
+              identity: expectedPlaceIdentity(known, settings, node),
+            }),
         ...(due === 'finish' && { unfinishedMs: Date.parse(known.writtenAt ?? '') }),
         readBack: readBackPositionOf(known),
         ...(nextMs !== undefined && { nextInMs: nextMs - clock.wallMs() }),
@@ -298,11 +316,15 @@ class LeaderSchedule {
       log.info('a backup was written', { location: written.place, bytes: written.bytes });
       if (written.trouble !== undefined) log.warn('failed to remove old backups', { error: written.trouble });
       this.#checkedMs.content = clock.monotonicMs();
-      const fields = writtenBackupFields(written, settings, isPlaceOf(known, settings) ? known.goodAt : undefined);
+      const fields = writtenBackupFields(
+        written,
+        settings,
+        isPlaceOf(known, settings) && !isNewPlaceConfirmed(known) ? known.goodAt : undefined,
+      );
       // A node of an earlier release says only whether all volumes were saved.
       const alike = (claims: readonly string[]): VolumeBackupStatus[] =>
         lacksContent(fields) ? [] : claims.map((claim) => ({ claim, goodAt: fields.writtenAt! }));
-      const outcome = { ...tried, ...fields, node: nodeNameOfMember(member) };
+      const outcome = { ...tried, ...fields, node, otherWriters: otherWritersAfter(known, settings, node) };
       return { outcome, found: (claims) => written.kept?.volumes ?? alike(claims) };
     } catch (error) {
       const message = recordedText(errorMessageOf(error));
@@ -411,6 +433,12 @@ class LeaderSchedule {
     if (isGood) return { rehearsed: namespace, rehearsalSeconds: String(Math.ceil(ms / 1000)) };
     return { rehearsed: namespace, rehearsalError: recordedText(why) };
   }
+}
+
+/** Returns the user's request if it came after the status `before`. The attempt has served an earlier one. */
+function requestSince(before: BackupStatusRecord, now: BackupStatusRecord): BackupStatusRecord {
+  const { asked, askedNewPlace }: BackupStatusRecord = now.asked === before.asked ? {} : now;
+  return { asked, askedNewPlace };
 }
 
 /**

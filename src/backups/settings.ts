@@ -207,3 +207,6 @@ export function backupPlaceOf(
 
 /** The peer method that asks the leader for a backup now. The backup starts at the schedule's next poll. */
 export const BACKUP_NOW_RPC = 'backups.now';
+
+/** Earlier releases send null. */
+export type BackupNowRequest = { isNewPlace: boolean } | null;

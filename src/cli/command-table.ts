@@ -253,7 +253,8 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     summary: 'schedule backups to a folder or bucket, list or verify them, write one now, or export a claim',
     forms: async () => [
       { names: 'schedule PLACE', flags: (await import('./commands/backup-schedule.ts')).BACKUP_SCHEDULE_FLAGS },
-      { names: 'list|now|verify', flags: (await import('./commands/backup.ts')).BACKUP_FLAGS },
+      { names: 'now', flags: (await import('./commands/backup.ts')).BACKUP_NOW_FLAGS },
+      { names: 'list|verify', flags: (await import('./commands/backup.ts')).BACKUP_FLAGS },
       { names: 'export NAMESPACE/CLAIM', flags: (await import('./commands/backup-export.ts')).BACKUP_EXPORT_FLAGS },
     ],
     run: async (args) => (await import('./commands/backup.ts')).backupCommand(args),

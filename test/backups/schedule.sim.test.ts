@@ -261,14 +261,21 @@ test('the status notices that the last good backup is gone, and a new one replac
   await operator.send('POST', MAPS, settingsOf("schedule: '0 3 1 6 *'\ndirectory: /backups\nrehearse: false\n"));
   await stage.pass(40_000);
   t.regex(await firstLine(), /^backup: the last good one/);
-  const [name = ''] = await operator.files('n1', '/backups');
-  await settle(stage.cluster.world, stage.cluster.node('n1').directories.get('/backups')!.remove(name));
+  const [first = ''] = await operator.files('n1', '/backups');
+  const disk = stage.cluster.node('n1').directories.get('/backups')!;
+  // With this folder the next backup gets a manifest, as one with volumes does. That identifies the place after the loss.
+  await settle(stage.cluster.world, disk.makeDirectory(first.replace(/[^-]+$/, 'manifests')));
+  await operator.send('POST', '/cluster/v1/backups', {});
+  await stage.pass(5000);
+  const backups = async (): Promise<string[]> =>
+    (await operator.files('n1', '/backups')).filter((name) => name.endsWith('.backup'));
+  for (const name of await backups()) await settle(stage.cluster.world, disk.remove(name));
   await stage.pass(20_000);
   t.regex(await firstLine(), /^BACKUP GONE: .* there is no \/backups\/kontiki-/);
   clock.jumpWall(600_000);
   await stage.pass(20_000);
   t.regex(await firstLine(), /^backup: the last good one/);
-  t.is((await operator.files('n1', '/backups')).length, 1);
+  t.is((await backups()).length, 1);
 });
 
 test('a volume that a dead restore has left is a problem until it is deleted, and none while the restore runs', async (t) => {
@@ -302,4 +309,30 @@ test('a volume that a dead restore has left is a problem until it is deleted, an
   await operator.send('DELETE', '/api/v1/persistentvolumes/half');
   await stage.pass(20_000);
   t.deepEqual(causes(), []);
+});
+
+test('a folder that has lost its backups gets none until it returns or is confirmed, and a confirmation counts once', async (t) => {
+  const stage = new Stage({ seed: 52, nodes: 1 });
+  await stage.cluster.up();
+  const operator = new Operator(stage);
+  const { directories } = stage.cluster.node('n1');
+  const errorAfter = async (route: string): Promise<string> => {
+    await operator.send('POST', `/cluster/v1/${route}`, {});
+    await stage.pass(5000);
+    return (await operator.record())['error'] ?? 'none';
+  };
+  const changed = /^\/backups on n1 is not the place of the earlier backups.*--new-place/;
+  await operator.send('POST', MAPS, settingsOf("schedule: '0 3 1 6 *'\ndirectory: /backups\nrehearse: false\n"));
+  await stage.pass(40_000);
+  const share = directories.get('/backups')!;
+  directories.delete('/backups');
+  t.regex(await errorAfter('backups'), changed);
+  t.deepEqual(await operator.files('n1', '/backups'), []);
+  directories.set('/backups', share);
+  t.is(await errorAfter('backups'), 'none');
+  directories.delete('/backups');
+  t.is(await errorAfter('backups/new-place'), 'none');
+  t.is(await errorAfter('backups'), 'none');
+  directories.set('/backups', share);
+  t.regex(await errorAfter('backups'), changed, 'older backups do not identify it');
 });

@@ -8,6 +8,16 @@ const KEEP = { 1: 4, 2: 3, 3: 6 };
 
 /** A step is its kind and its seed. `wait:1` lets six backups pass, and `slow:1` makes a pack take 14 hours. */
 const STORIES: [title: string, setup: object, steps: string][] = [
+  [
+    'an unmounted share gets no backup, also from a new leader',
+    { seed: KEEP[3] },
+    'wait:1 unmount:1 elect:1 begin-backup:1 unmount:1 heal:1',
+  ],
+  [
+    'a place that has lost all its files gets backups once it is confirmed',
+    { seed: KEEP[3] },
+    `wait:3 ${'lose-file:1 '.repeat(20)}wait:3 heal:1`,
+  ],
   ['backups without a volume push out none that has it', { seed: KEEP[3] }, 'wait:1 volume-away:1 wait:1 heal:1'],
   ['deleting a broken claim keeps its last state', { seed: KEEP[3] }, 'wait:1 volume-away:1 wait:1 delete:1 wait:3'],
   ['an upload of two days ends', { seed: KEEP[1], place: 'bucket', isLarge: true }, 'slow:1 heal:1'],

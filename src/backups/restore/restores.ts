@@ -3,6 +3,7 @@
  * node that can reach the backup does the work. Rehearsals use the same code (../check/rehearsals.ts).
  *   GET  backups        lists the backups at the schedule's destination
  *   POST backups        writes one at once, in addition to the scheduled ones
+ *   POST backups/new-place: asks for a backup, even if the place has changed
  *   POST backups/verify {}: starts to read all their files; {node}: its progress
  *   POST restores       {namespace, …}: returns a plan with its id; {run: ID}: starts it
  *   POST restores/look  {id}: its progress
@@ -56,6 +57,7 @@ import {
 } from './restore.ts';
 import {
   BACKUP_NOW_RPC,
+  type BackupNowRequest,
   backupPlaceOf,
   type BackupSettings,
   checkBackupPlace,
@@ -120,7 +122,7 @@ export class RestoreService {
     return await this.#dispatch({ list: true });
   }
 
-  async takeNow(): Promise<object> {
+  async takeNow(request: BackupNowRequest = null): Promise<object> {
     const { client, membership, wire } = this.#options;
     await this.#ownSettings(SCHEDULE_FIRST);
     if (await isRestoreRunning(client)) {
@@ -131,7 +133,7 @@ export class RestoreService {
     if (leader === undefined)
       throw new Fault('CLUSTER_NO_LEADER', 'there is no leader at the moment; try again', 'later');
     // A leader of an earlier release responds with null.
-    return ((await wire.request(leader, BACKUP_NOW_RPC, null, { timeoutMs: NOW_MS })) as object | null) ?? {};
+    return ((await wire.request(leader, BACKUP_NOW_RPC, request, { timeoutMs: NOW_MS })) as object | null) ?? {};
   }
 
   /** Starts to read all files on the node that writes the backups, or returns the progress on the node that `body` names. */

@@ -23,6 +23,7 @@ import { type BackupPlaceOpener, findBackupAgain } from '../places/locate.ts';
 import { type BackupManifest, findManifest, manifestFolderOf, snapshotsAwaitedBy } from '../format/manifest.ts';
 import type { RecordedBackup } from '../check/missing-roots.ts';
 import { listNeededFiles } from '../check/needed-files.ts';
+import { type BackupPlaceIdentity, guardBackupPlace, type GuardedBackupTarget } from '../places/identity.ts';
 import { backupAddressOf } from '../places/place.ts';
 import { outcomeOf } from './outcome.ts';
 import { PlaceTurns } from './place-turns.ts';
@@ -51,6 +52,10 @@ export interface BackupWriteRequest {
   credentials: S3Credentials | undefined;
   /** True if the last successful backup in this directory was on another disk than the data. */
   wasApart?: boolean;
+  /** Absent for a new place, and from a leader of an earlier release. */
+  identity?: BackupPlaceIdentity | undefined;
+  /** True if the user has confirmed that the place has changed. */
+  isNewPlace?: boolean;
   /** The timestamp, in ms, of an earlier backup that is complete except for some volumes or images. */
   unfinishedMs?: number;
   readBack?: ReadBackPosition | undefined;
@@ -211,13 +216,21 @@ class BackupWriter {
     }
   }
 
-  /** Writes a backup. However that ends, no snapshot without an owner is left before or after it. */
+  /** Writes a backup. Unless the place has changed, no snapshot without an owner is left before or after it. */
   async #attempt(request: BackupWriteRequest): Promise<WrittenBackup> {
-    const { volumes, openPlace } = this.#options;
+    const { volumes, openPlace, clusterId, clock, wire } = this.#options;
     const isWithData = await this.#isOnDataDisk(request);
-    const target = openPlace(backupPlaceOf(request.settings, request.credentials));
+    const target = guardBackupPlace(openPlace(backupPlaceOf(request.settings, request.credentials)), {
+      clusterId,
+      clock,
+      node: nodeNameOfMember(wire.self),
+      identity: request.identity,
+      checksEachFile: request.settings.s3 === undefined,
+    });
     const [outcome] = await Promise.allSettled([this.#write(target, request)]);
     volumes.endAttempt();
+    // Another place knows no snapshot's owner, so the bases of the next uploads would be dropped. Further attempts take none.
+    if (outcome.status === 'rejected' && isFault(outcome.reason, 'BACKUP_PLACE_CHANGED')) throw outcome.reason;
     const left = await this.#reconcileSnapshots(
       target,
       outcome.status === 'fulfilled' ? outcome.value.manifest : undefined,
@@ -246,13 +259,16 @@ class BackupWriter {
   }
 
   async #write(
-    target: BackupTarget,
+    target: GuardedBackupTarget,
     request: BackupWriteRequest,
   ): Promise<WrittenBackup & { manifest: BackupManifest | undefined }> {
     const options = this.#options;
     const { clock, clusterId, openPlace } = options;
     const { settings, credentials } = request;
     const place = backupPlaceOf(settings, credentials);
+    // What the pruner remembers may be of another place at this path.
+    if (request.isNewPlace === true) this.#pruner.collectSoon();
+    await target.requireSamePlace();
     // Read first, so that this backup already replaces what is damaged.
     const reading = await outcomeOf(this.#readBackDueFiles(target, request));
     await this.#turns.beginWriting(target.place);
@@ -279,6 +295,7 @@ class BackupWriter {
           { place: target, clusterId, time, ...options.ownKey() },
           { bucket, nextDueMs, trustsFiles: this.#pruner.vouchesFor(target.place) },
         );
+        await target.requireSamePlace();
       },
     });
     this.#lastTakenMs = written.takenAtMs;
@@ -360,7 +377,7 @@ class BackupWriter {
     const missing = unmounted ?? (isOnDataDisk && wasApart === true ? directory : undefined);
     if (missing === undefined) return isOnDataDisk;
     const message = `nothing is mounted at ${missing} on ${nodeNameOfMember(wire.self)}: the backup would be on the same disk as the data`;
-    const remedy = `mount it ('mount ${missing}'), or name another directory`;
+    const remedy = `mount it ('mount ${missing}'), or ${unmounted === undefined ? "run 'kontiki backup now --new-place'" : 'name another directory'}`;
     throw new Fault('BACKUP_NOT_MOUNTED', `${message}; ${remedy}`, 'later');
   }
 }

@@ -35,6 +35,11 @@ const SECRET = 'backups-s3';
 
 type Undo = () => Promise<unknown>;
 
+export const NEW_PLACE_FLAG = {
+  type: 'boolean',
+  meaning: 'write even if the folder or bucket has lost the earlier backups',
+} as const;
+
 export const BACKUP_SCHEDULE_FLAGS = {
   key: {
     type: 'string',
@@ -55,6 +60,7 @@ export const BACKUP_SCHEDULE_FLAGS = {
     value: 'NAME',
     meaning: 'the server that writes (default: this one, or for a bucket the leader)',
   },
+  'new-place': NEW_PLACE_FLAG,
   data: DATA_FLAG,
 } as const;
 
@@ -66,7 +72,7 @@ export const BACKUP_SCHEDULE_FLAGS = {
 export async function scheduleBackups(
   layout: ClusterFileLayout,
   flags: ParsedFlags,
-  backUpNow: (interrupted: AbortSignal) => Promise<ScheduledBackupStatus>,
+  backUpNow: (interrupted: AbortSignal, isNewPlace?: boolean) => Promise<ScheduledBackupStatus>,
 ): Promise<ScheduledBackupStatus> {
   const [place = ''] = flags.positionals;
   const keyFile = readTextFlag(flags, 'key', '');
@@ -121,7 +127,7 @@ export async function scheduleBackups(
         api.text('PATCH', path, inversePatch({ spec: { backups } }, { spec: { backups: present } })),
       );
       await api.text('PATCH', path, { spec: { backups } });
-      const outcome = await backUpNow(interrupted);
+      const outcome = await backUpNow(interrupted, flags.values['new-place'] === true);
       if (outcome.error !== undefined) throw new Error(outcome.error);
       if (isInContainer && !pathExistsOrThrow(outcome.place ?? ''))
         throw new Error(

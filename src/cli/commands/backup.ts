@@ -16,7 +16,7 @@ import {
 } from '../local/backups.ts';
 import { readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand } from '../usage.ts';
-import { BACKUP_SCHEDULE_FLAGS, scheduleBackups } from './backup-schedule.ts';
+import { BACKUP_SCHEDULE_FLAGS, NEW_PLACE_FLAG, scheduleBackups } from './backup-schedule.ts';
 import { verifyBackups } from './backup-verify.ts';
 
 const ANSWER_MS = 60_000;
@@ -29,12 +29,16 @@ const SILENT_MS = 120_000;
 const WAIT_MS = 13 * 3_600_000;
 
 export const BACKUP_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const BACKUP_NOW_FLAGS = { 'new-place': NEW_PLACE_FLAG, ...BACKUP_FLAGS };
 
 export async function backupCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
   const task = requireSubcommand(given, ['schedule', 'list', 'now', 'verify', 'export']);
   if (task === 'export') return await (await import('./backup-export.ts')).exportBackedUpClaim(rest);
-  const flags = task === 'schedule' ? readFlags(rest, BACKUP_SCHEDULE_FLAGS, 1) : readFlags(rest, BACKUP_FLAGS);
+  const flags =
+    task === 'schedule'
+      ? readFlags(rest, BACKUP_SCHEDULE_FLAGS, 1)
+      : readFlags(rest, task === 'now' ? BACKUP_NOW_FLAGS : BACKUP_FLAGS);
   const layout = chooseCluster(flags);
   const isJson = flags.values['json'] === true;
   if (task === 'list') return await list(layout, isJson);
@@ -45,8 +49,8 @@ export async function backupCommand(args: string[]): Promise<number> {
       known: await knownStatus(layout),
     });
   const outcome = await (task === 'schedule'
-    ? scheduleBackups(layout, flags, (signal) => backUpNow(layout, signal))
-    : backUpNow(layout));
+    ? scheduleBackups(layout, flags, (signal, isNewPlace = false) => backUpNow(layout, { signal, isNewPlace }))
+    : backUpNow(layout, { isNewPlace: flags.values['new-place'] === true }));
   const { key, authority } = flags.values;
   printOutcome(outcome, isJson, {
     site: restoreSiteFlags(layout, readClusterTopology(layout)),
@@ -57,10 +61,10 @@ export async function backupCommand(args: string[]): Promise<number> {
   return hasLastBackupFailed(task === 'schedule' ? { ...outcome, obstacles: undefined } : outcome) ? 1 : 0;
 }
 
-const requestBackups = async (layout: ClusterFileLayout, method: string): Promise<unknown> =>
+const requestBackups = async (layout: ClusterFileLayout, method: 'GET' | 'POST', subpath = ''): Promise<unknown> =>
   await requestIfSupported(layout, readClusterTopology(layout), {
     method,
-    path: '/cluster/v1/backups',
+    path: `/cluster/v1/backups${subpath}`,
     body: {},
     timeoutMs: ANSWER_MS,
   });
@@ -91,12 +95,17 @@ async function knownStatus(layout: ClusterFileLayout): Promise<ScheduledBackupSt
 }
 
 /** Requests a backup and waits for it. With volumes this may take long; Ctrl-C stops the waiting but not the backup. */
-async function backUpNow(layout: ClusterFileLayout, signal?: AbortSignal): Promise<ScheduledBackupStatus> {
+async function backUpNow(
+  layout: ClusterFileLayout,
+  { signal, isNewPlace = false }: { signal?: AbortSignal; isNewPlace?: boolean } = {},
+): Promise<ScheduledBackupStatus> {
   const before = (await knownStatus(layout))?.triedAt;
   signal?.throwIfAborted();
   // The request is stored in the cluster, so that a new leader still carries it out. Earlier releases keep it only in
   // memory.
-  const { isRecorded = false } = (await requestBackups(layout, 'POST')) as { isRecorded?: boolean };
+  const { isRecorded = false } = (await requestBackups(layout, 'POST', isNewPlace ? '/new-place' : '')) as {
+    isRecorded?: boolean;
+  };
   const beganMs = performance.now();
   for (let heardMs = beganMs; ;) {
     // Most backups are short.

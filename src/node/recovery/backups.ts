@@ -177,6 +177,7 @@ export function createServerBackups(
   const routes = [
     defineClusterRoute('GET backups', 'cluster-admin', () => restores.list()),
     defineClusterRoute('POST backups', 'cluster-admin', () => restores.takeNow()),
+    defineClusterRoute('POST backups/new-place', 'cluster-admin', () => restores.takeNow({ isNewPlace: true })),
     defineClusterRoute(
       'POST backups/verify',
       'administrator',

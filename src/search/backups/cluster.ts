@@ -252,7 +252,7 @@ export class SimBackupCluster {
     const crypto = { sha256: () => NO_HASH };
     return (at) => {
       if ('directory' in at)
-        return createDirectoryBackupTarget(places.get(at.directory.slice(1))!.place.diskOf(clock), at.directory);
+        return createDirectoryBackupTarget(places.get(at.directory.slice(1))!.place.diskAtPath(clock), at.directory);
       const { bucket } = places.get(at.s3.bucket)!;
       const credentials = { accessKeyId: at.id, secretAccessKey: at.secret, region: at.s3.region };
       const http = { fetch: bucket.fetch.bind(bucket, clock) };

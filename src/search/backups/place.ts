@@ -30,6 +30,8 @@ export class SimBackupPlace {
   capacityBytes = Infinity;
   isAway = false;
   isReadOnly = false;
+  /** The empty folder that the servers see while the share is not mounted. */
+  mountPoint: SimBackupPlace | undefined;
   /** The files that other people and programs have left. */
   readonly foreign = new Set<string>();
   /** How long it takes to send or fetch a pack. */
@@ -107,6 +109,12 @@ export class SimBackupPlace {
     this.set(path, Buffer.from('not a backup'));
     this.foreign.add(path);
     return path;
+  }
+
+  /** Returns what a server finds at the folder's path, which is looked up anew for each call. */
+  diskAtPath(clock: Clock): Disk {
+    const own = this.diskOf(clock);
+    return new Proxy(own, { get: (_, method: keyof Disk) => (this.mountPoint?.diskOf(clock) ?? own)[method] });
   }
 
   /** Returns the place as a mounted folder. Without a clock, calls take no time and meet no fault. */

@@ -42,6 +42,7 @@ const WEIGHTS = {
   full: 2,
   slow: 4,
   away: 2,
+  unmount: 3,
   'read-only': 2,
   'foreign-file': 4,
   scatter: 4,
@@ -231,6 +232,7 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       full: fault(() => (place.capacityBytes = Math.floor(place.usedBytes * pickWithPrng([0.9, 1, 1.3], prng)))),
       slow: () => `${(place.packMs = pickWithPrng([10 * MINUTE_MS, 4 * HOUR_MS, 14 * HOUR_MS], prng))} ms a pack`,
       away: fault(() => (place.isAway = true)),
+      unmount: (): Promise<string> => this.#unmountForAWhile(prng),
       'read-only': fault(() => (place.isReadOnly = true)),
       'foreign-file': () => place.addForeignFile(prng),
       scatter: onVolume((volume) => this.#scatter(volume, prng)),
@@ -405,6 +407,21 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
 
   // ── faults ──────────────────────────────────────────────────────────────────────────────────
 
+  /** The first backup goes wherever the path leads, so only a folder that has had one is unmounted. */
+  async #unmountForAWhile(prng: Prng): Promise<string> {
+    const place = this.#place;
+    if (place.kind !== 'folder' || this.#places.size > 1 || this.#cluster.status.writtenAt === undefined)
+      return 'no known share';
+    this.#disturbances += 1;
+    const mountPoint = (place.mountPoint = new SimBackupPlace(place.name, 'folder'));
+    await this.#live(2, prng);
+    place.mountPoint = undefined;
+    // A restore that is under way renews its hold.
+    const written = [...mountPoint.files.keys()].filter((path) => !path.includes('.hold'));
+    assertGuarantee(written.length === 0, BACKUP_RULES.needed, `${written.join()} went below the mount point`);
+    return 'for the time of 2 backups';
+  }
+
   #elect(node: string): string {
     this.#cluster.start(node);
     this.#cluster.elect(node);
@@ -513,6 +530,7 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       return isNew && (error ?? missing ?? missingImages ?? gone) === undefined;
     };
     await this.until(isGood, 2 * this.#schedule.everyMs + 2 * DAY_MS);
+    if (!isGood() && this.#confirmPlaceWithoutLastBackup()) await this.until(isGood, DAY_MS);
     assertGuarantee(
       isGood(),
       BACKUP_RULES.recovery,
@@ -543,6 +561,15 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
         `${id} keeps ${snapshots.size} snapshots`,
       );
     return 'all faults end, and weeks pass';
+  }
+
+  /** A place that has lost its last backup, or has only ones dated ahead instead, rightly waits for the user. Returns whether it has. */
+  #confirmPlaceWithoutLastBackup(): boolean {
+    const { servers, leader = '', status } = this.#cluster;
+    const { files, tampered } = this.#place;
+    if (files.has(status.place?.split('/').at(-1) ?? '') || (tampered.length === 0 && !this.#hasJumped)) return false;
+    void servers.get(leader)?.handlers.get(BACKUP_NOW_RPC)?.(leader, { isNewPlace: true });
+    return true;
   }
 
   /** A slow place is no fault that must end: every volume gets a backup, however long its upload takes. */
