@@ -28,6 +28,7 @@ import { buildDebianPackage } from './debian.ts';
 import { buildContainerImage, canMakeImage } from './image.ts';
 import { writeChecksums } from './checksums.ts';
 import { bundleModules } from './bundling.ts';
+import { NOTICES_FILE, noticesOfInstalledPackages, readNotices, writeNotices } from './notices.ts';
 import { copyProductionPackages, lockForPlatform } from './packages.ts';
 import { appendFiles, packFolder } from './packing.ts';
 
@@ -69,6 +70,8 @@ async function stageRelease(architecture: Architecture): Promise<string> {
   if (values.quick && isOwn) copyProductionPackages(folder);
   else installPackages(architecture, folder);
   const packages = join(folder, 'node_modules');
+  // Some packages have their licence only in a README, which is deleted below. Node.js is among the packages.
+  const notices = noticesOfInstalledPackages(folder);
   mkdirSync(join(folder, 'bin'));
   renameSync(join(packages, `node-linux-${architecture}/bin/node`), join(folder, 'bin/node'));
   chmodSync(join(folder, 'bin/node'), 0o755);
@@ -90,6 +93,7 @@ async function stageRelease(architecture: Architecture): Promise<string> {
   rmSync(join(app, '.cache/lib'), { recursive: true, force: true });
   const joined = join(app, BUNDLE_CACHE_DIRECTORY.slice(ROOT.length), RELEASE_BUNDLE_FOLDER);
   await bundleModules({ root: app, into: joined, isMoved: true });
+  writeNotices(app, [...notices, ...[app, joined].flatMap((one) => readNotices(join(one, NOTICES_FILE)))]);
   // The Node.js binary of another platform cannot run here, so that release compiles its code on first start.
   if (isOwn)
     execFileSync(

@@ -11,6 +11,7 @@ import {
   TEST_CLUSTER_BUNDLE,
 } from '../src/cli/bundles.ts';
 import { COMMANDS } from '../src/cli/command-table.ts';
+import { noticesOfBundles, writeNotices } from './notices.ts';
 
 /** Returns the modules of the commands in these bundles, as the alternatives of a pattern: `commands/up|commands/down`. */
 function commandModules(...bundles: CommandBundle[]): string {
@@ -91,14 +92,22 @@ export async function bundleModules(joining: BundleOptions): Promise<Map<string,
     return [...own, 'package-lock.json'].map((path) => join(joining.root, path));
   };
   const joined = new Map([[FULL_BUNDLE_FILE, modulesOf(ofWhole, others.metafile)]]);
-  for (const name of SINGLE_FILE_BUNDLES) joined.set(`${name}.cjs`, modulesOf(await joinQuick(setup, name)));
+  const builds = [others.metafile, ofWhole];
+  for (const name of SINGLE_FILE_BUNDLES) {
+    const metafile = await joinQuick(setup, name);
+    builds.push(metafile);
+    joined.set(`${name}.cjs`, modulesOf(metafile));
+  }
+  // The bundles of a checkout are only a cache.
+  if (isMoved) writeNotices(into, noticesOfBundles(builds, joining.root));
   return joined;
 }
 
 /** Builds only the named bundles. All other commands then run from their source modules. */
 export async function bundleQuickCommands(joining: BundleOptions, names: readonly SingleFileBundle[]): Promise<void> {
   const setup = setupOf(joining);
-  for (const name of names) await joinQuick(setup, name);
+  const builds = await Array.fromAsync(names, (name) => joinQuick(setup, name));
+  writeNotices(joining.into, noticesOfBundles(builds, joining.root));
 }
 
 type Setup = ReturnType<typeof setupOf>;

@@ -11,6 +11,7 @@ import { completionScriptFor } from '../src/cli/commands/completion.ts';
 import { BUNDLE_CACHE_DIRECTORY, PROGRAM_ROOT, RELEASE_BUNDLE_FOLDER } from '../src/cli/bundles.ts';
 import { DEBIAN_SYSTEMD_UNIT } from '../src/cli/machine/unit.ts';
 import { DEBIAN_MAINTAINER_SCRIPTS } from './debian-scripts.ts';
+import { NOTICES_FILE } from './notices.ts';
 import { appendFiles, packFolder, tarFolder } from './packing.ts';
 
 const NAMES = { x64: 'amd64', arm64: 'arm64' };
@@ -40,8 +41,8 @@ const COPYRIGHT = `Copyright the Kontiki authors.
 
 Kontiki is licensed under the Apache License, Version 2.0: see /usr/share/common-licenses/Apache-2.0.
 
-The package includes Node.js, whose licenses are in /usr/lib/kontiki/app/LICENSE.node, and npm
-packages, each with its license in its folder below /usr/lib/kontiki/app/node_modules.
+The package includes Node.js, npm packages and API definitions of other projects. Their copyright
+notices and licenses are in /usr/lib/kontiki/app/${NOTICES_FILE}.
 `;
 const LINTIAN_OVERRIDES = `# Kontiki needs a newer Node.js than Debian has, and ships the official build unchanged.
 kontiki: embedded-library * [usr/lib/kontiki/bin/node]

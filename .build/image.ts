@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import {
   createWriteStream,
   existsSync,
+  globSync,
   mkdirSync,
   readdirSync,
   realpathSync,
@@ -22,7 +23,9 @@ import { libraryPathInImage, sharedLibrariesOf, shellTarEntries } from '../src/d
 import { type TarEntry, streamTarArchive } from '../src/drivers/engines/tar.ts';
 import { findProgram } from '../src/drivers/system/commands.ts';
 import { DEBIAN_LAUNCHER_SCRIPT } from './debian.ts';
+import { formatNotices, NOTICES_FILE, readNotices } from './notices.ts';
 import { compressionOptions } from './packing.ts';
+import { COMMON_LICENCES_FOLDER, noticesOfSystemFiles } from './system-notices.ts';
 
 const NAMES = { x64: 'amd64', arm64: 'arm64' };
 /** System tools for Pod networking and Pod processes. Tools that the build machine lacks are left out of the image. */
@@ -179,6 +182,7 @@ function entriesOf(folder: string): TarEntry[] {
   if (![...libraries].some((path) => path.includes('libatomic')))
     for (const name of existsSync(join(folder, 'lib')) ? readdirSync(join(folder, 'lib')) : [])
       files.push({ path: `usr/lib/${name}`, type: 'copy', source: join(folder, 'lib', name) });
+  files.push(...noticeEntriesOf(files, folder));
   const directories = new Set(['proc', 'sys', 'dev', 'run', 'var/log', DATA.slice(1), 'var', 'var/lib']);
   for (const { path } of files)
     for (let above = dirname(path); above !== '.'; above = dirname(above)) directories.add(above);
@@ -186,6 +190,29 @@ function entriesOf(folder: string): TarEntry[] {
     ...[...directories].toSorted().map((path): TarEntry => ({ path, type: 'directory' })),
     { path: 'tmp', type: 'directory', mode: 0o1777 },
     ...files,
+  ];
+}
+
+/** Returns the notices of the release in `folder`, and of all `files` that come from elsewhere on this machine. */
+function noticeEntriesOf(files: readonly TarEntry[], folder: string): TarEntry[] {
+  const copied = files.flatMap((entry) =>
+    entry.type === 'copy' && !entry.source.startsWith(`${folder}/`) ? entry.source : [],
+  );
+  const { notices, unknown } = noticesOfSystemFiles(copied);
+  if (unknown.length > 0)
+    console.error(
+      `the image lacks the licences of ${unknown.join(', ')}; to pass it on, build it from Debian's packages`,
+    );
+  const content = Buffer.from(formatNotices([...readNotices(join(folder, 'app', NOTICES_FILE)), ...notices]));
+  const licences = globSync(`${COMMON_LICENCES_FOLDER}/*`).toSorted();
+  return [
+    { path: `usr/share/doc/kontiki/${NOTICES_FILE}`, type: 'file', content, mode: 0o644 },
+    ...licences.map((path): TarEntry => ({
+      path: path.slice(1),
+      type: 'copy',
+      source: realpathSync(path),
+      mode: 0o644,
+    })),
   ];
 }
 

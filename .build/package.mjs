@@ -5,7 +5,17 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
 import {
@@ -17,7 +27,9 @@ import {
 import { findProgramCommit } from '../src/host/commit.ts';
 import { manifestToJsonLines } from '../src/host/manifests.ts';
 import { bundleQuickCommands } from './bundling.ts';
+import { noticesOfDefinitions } from './definition-notices.ts';
 import { MODULES_MOVED_TO_TESTS, RENAMED_MODULES } from './former-modules.ts';
+import { noticeOfPackage, NOTICES_FILE, readNotices, writeNotices } from './notices.ts';
 
 const TARGET = 'dist';
 const PAGE = 'src/page';
@@ -75,14 +87,13 @@ if (existsSync(TEXTS)) cpSync(TEXTS, join(TARGET, TEXTS));
 const { type, imports } = JSON.parse(readFileSync('package.json', 'utf8'));
 writeFileSync(join(TARGET, 'package.json'), `${JSON.stringify({ type, imports }, undefined, 2)}\n`);
 // Bundle `run`, because every test suite waits for its cluster to start and loading modules one by one is slow.
-await bundleQuickCommands(
-  {
-    root: resolve(TARGET),
-    into: resolve(TARGET, BUNDLE_CACHE_DIRECTORY.slice(PROGRAM_ROOT.length), RELEASE_BUNDLE_FOLDER),
-    isMoved: true,
-  },
-  ['run', TEST_CLUSTER_BUNDLE],
-);
+const bundles = resolve(TARGET, BUNDLE_CACHE_DIRECTORY.slice(PROGRAM_ROOT.length), RELEASE_BUNDLE_FOLDER);
+await bundleQuickCommands({ root: resolve(TARGET), into: bundles, isMoved: true }, ['run', TEST_CLUSTER_BUNDLE]);
+writeNotices(TARGET, [
+  ...[join(bundles, NOTICES_FILE), ...globSync(`${TARGET}/dashboard/notices-*.txt`)].flatMap(readNotices),
+  ...noticesOfDefinitions(TARGET),
+  ...(existsSync(TEXTS) ? [noticeOfPackage('node_modules/@kubernetes/client-node')] : []),
+]);
 mkdirSync(dirname(MADE_OF), { recursive: true });
 writeFileSync(MADE_OF, state);
 

@@ -3,12 +3,14 @@
  * calls it when /ui is opened (src/host/dashboard-files.ts), and .build/package.mjs calls it for a package. The output
  * files are named by their content.
  */
+import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { brotliCompressSync, constants } from 'node:zlib';
 import { build } from 'esbuild';
 import { buildLifecycleGraphs } from '../src/dashboard/lifecycle-charts.ts';
+import { formatNotices, noticesOfBundles } from './notices.ts';
 
 const SOURCES = fileURLToPath(new URL('../src/page/', import.meta.url));
 const LIVES = 'virtual:lives';
@@ -39,6 +41,7 @@ async function buildPage(target: string, isPacked: boolean): Promise<void> {
     target: 'es2024',
     jsx: 'automatic',
     jsxImportSource: 'preact',
+    // Few packages have such comments. The whole notices are in a file beside the page.
     legalComments: 'none',
     logLevel: 'error',
     plugins: [
@@ -65,10 +68,14 @@ async function buildPage(target: string, isPacked: boolean): Promise<void> {
     for (const { path: next, kind } of metafile.outputs[path]?.imports ?? [])
       if (kind === 'import-statement') needed.add(next);
   needed.delete(script);
+  const notices = formatNotices(noticesOfBundles([metafile], process.cwd()));
+  const noticesFile = `notices-${hash('sha256', notices).slice(0, 8)}.txt`;
+  writeFileSync(join(made, noticesFile), notices);
   const page = readFileSync(join(SOURCES, 'page.html'), 'utf8');
   writeFileSync(
     join(made, 'index.html'),
     page
+      .replace('NOTICES', noticesFile)
       .replace('SCRIPT', basename(script))
       .replace('STYLES', basename(cssBundle))
       .replace('PARTS', Array.from(needed, (path) => `<link rel="modulepreload" href="${basename(path)}" />`).join('')),

@@ -176,6 +176,9 @@ function KeyList({ close }: { close: () => void }): JSX.Element {
           </div>
         ))}
       </dl>
+      <a href={document.querySelector<HTMLLinkElement>('link[rel=license]')?.href} target="_blank" rel="noreferrer">
+        Licence notices
+      </a>
     </Dialog>
   );
 }

@@ -1,6 +1,6 @@
 /** Tests Kontiki without a checkout: installed by npm and started by npx, or as a single executable file. */
 import { execFile } from 'node:child_process';
-import { existsSync, realpathSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { detectContainerEngine } from '#src/cli/local/preflight.ts';
@@ -17,6 +17,17 @@ const LIBRARY = '/lib/x86_64-linux-gnu/libatomic.so.1';
 /** Most of these modules load the table of kinds, which needs the Node.js that the package brings. */
 const NEEDS_OWN_NODE = /^src\/(backups|lab|cli\/(lab|local)|node\/health)\//;
 
+/** Returns what the notices lack of the page's libraries, a bundled package, the API definitions, and these further packages. */
+function lacksOf(notices: string, ...more: string[]): string[] {
+  const packages = ['@xterm/xterm', 'preact', 'uplot', '@codemirror/view', 'diff', 'xstate', ...more];
+  const licenceOf = (name: string): string =>
+    readFileSync(join(PROJECT, 'node_modules', name, 'LICENSE'), 'utf8').trim();
+  return [
+    ...packages.filter((name) => !notices.includes(licenceOf(name))),
+    ...['gateway-api', 'external-snapshotter', 'karmada'].filter((name) => !notices.includes(`/${name}. Copyright`)),
+  ];
+}
+
 const toImport = (path: string): string => `import('kontiki/dist/${path.replace(/ts$/, 'js')}')`;
 
 needs('npm', npmPath !== undefined, { serial: true })(
@@ -26,6 +37,7 @@ needs('npm', npmPath !== undefined, { serial: true })(
     const lab = await createLab({ runtime: 'process', nodes: 1 });
     try {
       const { app, typed } = await installPackage(lab);
+      t.deepEqual(lacksOf(readFileSync(join(app, 'node_modules/kontiki/dist/NOTICES.txt'), 'utf8')), []);
       const version = await typed('node node_modules/kontiki/src/kontiki.js --version');
       const commit = (findProgramCommit(PROJECT) ?? '').slice(0, 7);
       t.true(version.stdout.startsWith(`kontiki ${KONTIKI_VERSION}+${commit}, `), version.stdout + version.stderr);
@@ -63,6 +75,11 @@ needs('npm', npmPath !== undefined, { serial: true })(
       const ask = `fetch('https://127.0.0.1:${lab.port}/ui/').then((a) => a.text()).then(console.log)`;
       const page = await typed(`NODE_TLS_REJECT_UNAUTHORIZED=0 ${process.execPath} -e "${ask}"`);
       t.regex(page.stdout, /<title>Kontiki<.*src="page-\w+\.js"/s, 'the package has the built dashboard');
+      const [, link] = /rel="license" href="(.+?)"/.exec(page.stdout) ?? [];
+      const notices = await typed(
+        `NODE_TLS_REJECT_UNAUTHORIZED=0 ${process.execPath} -e "${ask.replace('/ui/', `/ui/${link}`)}"`,
+      );
+      t.regex(notices.stdout, /^preact \d.*\n\n.*MIT/m, 'the dashboard serves its notices');
       t.is((await typed('node_modules/.bin/kontiki down')).code, 0);
     } finally {
       await lab.close();
@@ -87,6 +104,10 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
       t.regex((await typed('sha256sum --check SHA256SUMS')).stdout, /^(kontiki\S+: OK\n){2,3}$/);
       const version = await typed(`${bare} ./${file} --version`);
       t.regex(version.stdout, /^kontiki [\d.]+\+[0-9a-f]{7}, .*, node 26\./, version.stderr);
+      t.deepEqual(
+        lacksOf((await typed('cat program/*/app/NOTICES.txt')).stdout, 'dockerode', `node-linux-${process.arch}`),
+        [],
+      );
       const up = await typed(`${bare} ./${file} up --detach --nodes 1 --runtime process --port ${lab.port} --data own`);
       t.is(up.code, 0, up.stdout + up.stderr);
       t.true(up.stdout.includes(`./${file} status --data `), up.stdout);
@@ -107,6 +128,11 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
         t.true(loaded.stdout.includes(`Loaded image: kontiki:${KONTIKI_VERSION}\n`), loaded.stderr);
         const contained = await typed(`docker run --rm --network none kontiki:${KONTIKI_VERSION} version`);
         t.is(contained.stdout, version.stdout, contained.stderr);
+        const notices = await typed(
+          `docker run --rm --network none --entrypoint cat kontiki:${KONTIKI_VERSION} /usr/share/doc/kontiki/NOTICES.txt`,
+        );
+        t.deepEqual(lacksOf(notices.stdout), []);
+        if (existsSync('/usr/bin/dpkg-query')) t.regex(notices.stdout, /^libc6 \S+, from the source package glibc /m);
         await typed(`docker rmi kontiki:${KONTIKI_VERSION} kontiki:latest`);
       }
       if (existsSync('/usr/bin/dpkg-deb')) {
@@ -116,6 +142,7 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
           './usr/lib/systemd/system/kontiki.service',
           './etc/kontiki/node.yaml',
           './usr/share/doc/kontiki/copyright',
+          './usr/lib/kontiki/app/NOTICES.txt',
           './usr/share/doc/kontiki/changelog.gz',
           './usr/share/bash-completion/completions/kontiki',
           './usr/share/zsh/vendor-completions/_kontiki',
