@@ -9,6 +9,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
+import { assert } from '#src/base/fault.ts';
 import { annotationKeyOf } from '../annotations.ts';
 import { wildcardOverHost } from '../listeners.ts';
 import type { CompiledRoutePattern } from '../match.ts';
@@ -85,12 +86,12 @@ export function compareRequests(given: RequestComparison): Map<IngressRoute, str
     );
     for (const { isPrivate, isOfTraefik, found, find } of answers)
       for (const old of found) {
-        const end = request.scheme === 'http' ? old.behaviors.findIndex(({ redirectsHttp }) => redirectsHttp) : -1;
-        const met = end < 0 ? old.behaviors : old.behaviors.slice(0, end + 1);
-        const behind = end < 0 ? [] : (find({ ...request, scheme: 'https' })[0]?.behaviors ?? []);
-        const guards = [...met, ...behind].filter(({ protection }) => protection !== undefined);
         const now = isPrivate ? ask(request, 'insider') : forStranger;
-        const isExposed = compareAnswers({ request, old, met, guards, isOfTraefik }, now, given);
+        const isExposed = compareAnswers(
+          { request, old, isOfTraefik, ...behaviorsMetBy(request, old, find) },
+          now,
+          given,
+        );
         if (isExposed && now !== undefined) exposing.getOrInsert(now, urlOfSample(request));
         if (
           isPrivate &&
@@ -114,6 +115,18 @@ export function compareRequests(given: RequestComparison): Map<IngressRoute, str
   return exposing;
 }
 
+function behaviorsMetBy(
+  request: SampleRequest,
+  { behaviors }: OldRoute,
+  find: (request: SampleRequest) => OldRoute[],
+): Pick<Played, 'met' | 'guards'> {
+  const redirectAt = request.scheme === 'http' ? behaviors.findIndex(({ redirectsHttp }) => redirectsHttp) : -1;
+  const met = redirectAt < 0 ? behaviors : behaviors.slice(0, redirectAt + 1);
+  // If the redirect is lost, plain HTTP reaches the Pod without the login of the route to which it led.
+  const behind = redirectAt < 0 ? [] : (find({ ...request, scheme: 'https' })[0]?.behaviors ?? []);
+  return { met, guards: [...met, ...behind].filter(({ protection }) => protection !== undefined) };
+}
+
 const isRouteOf = (route: IngressRoute | undefined, { ingress }: OldRoute): boolean =>
   route?.from.kind === 'Ingress' && `${route.from.namespace}/${route.from.name}` === exportedKeyOf(ingress);
 
@@ -134,24 +147,22 @@ function compareAnswers(
   now: IngressRoute | undefined,
   { findings, siteOf }: RequestComparison,
 ): boolean {
-  const { request, old, met, guards, isOfTraefik } = played;
+  const { request, old, met } = played;
   const url = urlOfSample(request);
-  const note = (is: 'down' | 'changed', text: string, topic?: string): void =>
+  const note: NoteDifference = (is, text, topic) =>
     old.isConditional === true
       ? findings.add(old.site, 'unknown', `which rule got ${url}`, 'which')
       : findings.add(old.site, is, text, topic);
   for (const { isUnknown, loss } of met) if (isUnknown === true) findings.add(old.site, 'unknown', loss);
   if (now === undefined) {
-    const isOwnPath =
-      old.path.type === 'regex'
-        ? request.path === samplePathsOf(old.path)[0]
-        : request.path === (old.path.value || '/');
+    const isOwnPath = request.path === (old.path.type === 'regex' ? samplePathsOf(old.path)[0] : old.path.value || '/');
     note(isOwnPath ? 'down' : 'changed', `${url} gets 404`, '404');
     if (isOwnPath && old.isConditional !== true) findings.close(old.site, [`${old.host}${request.path}`]);
     return false;
   }
-  const isOwn = isRouteOf(now, old);
   const site = siteOf(now);
+  const own = isRouteOf(now, old) ? site : undefined;
+  assert(own !== undefined || !isRouteOf(now, old), `${titleOfRoute(now)} has a route, and was not applied`);
   if (site !== undefined && site.site !== old.site)
     findings.add(
       site.site,
@@ -161,37 +172,69 @@ function compareAnswers(
     );
   if (now.handling.closed !== undefined) {
     // The review of its own Ingress says why that is closed.
-    if (!isOwn) note('down', `${url} gets 503 from ${titleOfRoute(now)}`, 'taken');
+    if (own === undefined) note('down', `${url} gets 503 from ${titleOfRoute(now)}`, 'taken');
     return false;
   }
-  const wasRedirected = met.at(-1)?.redirectsHttp === true && request.scheme === 'http';
-  const isRedirected = request.scheme === 'http' && now.handling.httpsOnly === true;
-  if (!isOwn) note('changed', `${url} goes to ${titleOfRoute(now)}`, 'taken');
-  else if (!isSameBackend(old, now, site)) note('changed', `${url} goes to another of its paths`, 'taken');
-  if (isOwn && isOfTraefik && isRedirected && !wasRedirected) note('changed', 'plain HTTP is redirected to HTTPS');
-  const isKept = (behavior: OldBehavior): boolean => site !== undefined && hasAnnotations(site, behavior);
-  for (const behavior of isOwn ? met : []) {
-    if (isKept(behavior) && behavior.remains !== undefined) note('changed', behavior.remains);
-    if (!isKept(behavior) && behavior.loss !== '' && (behavior.protection ?? behavior.isUnknown) === undefined)
+  if (own === undefined) note('changed', `${url} goes to ${titleOfRoute(now)}`, 'taken');
+  else noteChangesOfOwnRoute(played, { now, site: own }, note);
+  if (isRedirectedToHttps(request, now) || !reachesPod(now)) return false;
+
+  const byFate = Map.groupBy(played.guards, (guard) => fateOfGuard(guard, { site, isOwn: own !== undefined }));
+  for (const { loss } of byFate.get('replaced') ?? [])
+    note('changed', `its own annotations protect it, and may admit other clients than before (${loss})`);
+  for (const guard of byFate.get('lost') ?? []) findings.add(old.site, 'exposed', withRemedy(guard), guard.loss);
+  for (const { loss } of byFate.get('bypassed') ?? [])
+    findings.add(old.site, 'exposed', `${url} goes to ${titleOfRoute(now)}, so ${loss}`, loss);
+  return byFate.keys().some((fate) => IS_EXPOSING[fate]);
+}
+
+type NoteDifference = (is: 'down' | 'changed', text: string, topic?: string) => void;
+
+/** What can become of a protection on a request that now reaches a Pod, and whether `--write` must close the route for that. */
+const IS_EXPOSING = {
+  /** The route has the very annotations that translate it. */
+  kept: false,
+  /** Its own Ingress has another protection of that kind, which the administrator has put in its place. */
+  replaced: false,
+  /** Its own Ingress lacks it. */
+  lost: true,
+  /** Another route takes the request. A login of that route does not count, since it may admit other users. */
+  bypassed: true,
+  /** It was not understood, so the site is unknown. The plan closes its Ingress, unless that is protected by hand. */
+  unknown: false,
+  /** It was not understood, and another route takes the request. Nothing else would close that one. */
+  unknownBypassed: true,
+} as const;
+
+function fateOfGuard(
+  guard: OldBehavior,
+  { site, isOwn }: { site: NewSite | undefined; isOwn: boolean },
+): keyof typeof IS_EXPOSING {
+  assert(guard.protection !== undefined, `'${guard.loss}' is no protection`);
+  if (guard.isUnknown === true) return isOwn ? 'unknown' : 'unknownBypassed';
+  if (site !== undefined && hasAnnotations(site, guard)) return 'kept';
+  if (!isOwn) return 'bypassed';
+  return hasProtectionOfKind(site?.ingress.metadata.annotations, guard.protection) ? 'replaced' : 'lost';
+}
+
+const isRedirectedToHttps = ({ scheme }: SampleRequest, { handling }: IngressRoute): boolean =>
+  scheme === 'http' && handling.httpsOnly === true;
+
+/** Notes what differs, apart from protections, for a request that stays with its Ingress. */
+function noteChangesOfOwnRoute(
+  { request, old, met, isOfTraefik }: Played,
+  { now, site }: { now: IngressRoute; site: NewSite },
+  note: NoteDifference,
+): void {
+  if (!isSameBackend(old, now, site)) note('changed', `${urlOfSample(request)} goes to another of its paths`, 'taken');
+  if (isOfTraefik && isRedirectedToHttps(request, now) && met.at(-1)?.redirectsHttp !== true)
+    note('changed', 'plain HTTP is redirected to HTTPS');
+  for (const behavior of met) {
+    const isKept = hasAnnotations(site, behavior);
+    if (isKept && behavior.remains !== undefined) note('changed', behavior.remains);
+    if (!isKept && behavior.loss !== '' && (behavior.protection ?? behavior.isUnknown) === undefined)
       note('changed', withRemedy(behavior));
   }
-  if (isRedirected || !reachesPod(now)) return false;
-  let isExposed = false;
-  for (const guard of guards.filter((one) => !isKept(one) && one.isUnknown !== true)) {
-    // Of another Ingress, only the very same protection counts: its login may admit other users.
-    if (isOwn && hasProtectionOfKind(site?.ingress.metadata.annotations, guard.protection ?? 'unknown'))
-      note('changed', `its own annotations protect it, and may admit other clients than before (${guard.loss})`);
-    else {
-      isExposed = true;
-      findings.add(
-        old.site,
-        'exposed',
-        isOwn ? withRemedy(guard) : `${url} goes to ${titleOfRoute(now)}, so ${guard.loss}`,
-        guard.loss,
-      );
-    }
-  }
-  return isExposed || guards.some(({ isUnknown }) => isUnknown === true && !isOwn);
 }
 
 function isSameBackend({ backend }: OldRoute, now: IngressRoute, site: NewSite | undefined): boolean {
