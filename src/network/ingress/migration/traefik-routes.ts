@@ -350,8 +350,8 @@ export function routesOfTraefikIngress(ingress: Ingress, around: TraefikSurround
   ];
 }
 
-/** How much longer ``HostRegexp(`^[a-zA-Z0-9-]+\.a\.example$`)`` is than ``Host(`*.a.example`)``, for up to five labels. */
-const WILDCARD_EXTRA = 25;
+/** How much longer Traefik 2's ``HostRegexp(`{subdomain:[a-zA-Z0-9-]+}.a.example`)`` is than ``Host(`*.a.example`)``. Other releases lie between. */
+const WILDCARD_EXTRA = 30;
 
 /** The rule that Traefik writes for a path of an Ingress. The longer rule wins, so `/` as a prefix beats the exact path `/api`. */
 function ruleOf(host: string, { type, value }: OldPath): string {
