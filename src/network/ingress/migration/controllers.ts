@@ -6,7 +6,7 @@
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import { annotationKeyOf } from '../annotations.ts';
-import { CLASS_ADDRESSES_ANNOTATION, PRIVATE_NAME, PUBLIC_CLASS_ANNOTATION, PUBLIC_NAME } from '../class/entrance.ts';
+import { CLASS_ADDRESSES_ANNOTATION, PRIVATE_NAME, PUBLIC_CLASS_ANNOTATION } from '../class/entrance.ts';
 import {
   DEFAULT_CLASS_ANNOTATION,
   INGRESS_CLASS_NAME,
@@ -14,22 +14,32 @@ import {
   ingressClassNameOf,
 } from '../classes.ts';
 import { PREFIX_MATCHING_ANNOTATION } from '../own-annotations.ts';
+import { type ControllerAddress, visitorAddressesAmong } from './controller-addresses.ts';
 import { addControllerFlags, type TranslatedControllerConfig } from './controller-config.ts';
 import { instanceOf, readControllerSettings } from './controller-of-class.ts';
 import { findPolicyThatLimitsVisitors } from './controller-policies.ts';
 import type { ControllerWorkload } from './controller-workload.ts';
-import { type ClusterExport, type ExportedObject, recordOf, textOf } from './export.ts';
-import { protectionsAmong, routesOfNginxIngresses } from './nginx-routes.ts';
+import { type ClusterExport, type ExportedObject, recordOf, recordsOf, textOf } from './export.ts';
+import { findObjectsInEffect, type IgnoredSite } from './in-effect.ts';
+import { allowlistOfAddresses, protectionsAmong, routesOfNginxIngresses } from './nginx-routes.ts';
 import type { OldBehavior, OldRoute } from './old-routes.ts';
 import {
   ADDRESS_PLACEHOLDER,
-  asksForInternalBalancer,
   type Reach,
   type ReachChoices,
+  type ReachEvidence,
   reachesOf,
+  statedReachOf,
   unclearReachMessage,
 } from './reach.ts';
-import { routesOfIngressRoute, routesOfTraefikIngress, TRAEFIK_WAYS } from './traefik-routes.ts';
+import { judgeTraefikReach } from './traefik-reach.ts';
+import {
+  entryPointsNamedBy,
+  routesOfIngressRoute,
+  routesOfTraefikIngress,
+  TRAEFIK_WAYS,
+  whyRouteIsRefused,
+} from './traefik-routes.ts';
 import { readTraefikSettings } from './traefik-settings.ts';
 
 export interface OldController extends TranslatedControllerConfig {
@@ -39,6 +49,8 @@ export interface OldController extends TranslatedControllerConfig {
   /** Its Ingresses and IngressRoutes. */
   sites: readonly ExportedObject[];
   routes: readonly OldRoute[];
+  /** Those of `sites` that it ignored, in whole or in part. What it ignored has no route. */
+  ignored: readonly IgnoredSite[];
 }
 
 export const isOurClass = ({ spec }: IngressClass): boolean => spec?.controller === INGRESS_CONTROLLER_NAME;
@@ -63,12 +75,7 @@ export function readOldControllers(
     },
   );
   const reaches = reachesOf(
-    classes.map((one) => ({
-      name: one.metadata.name ?? '',
-      seemsPrivate:
-        one.spec?.controller?.includes('tailscale') === true ||
-        workloadOf.get(one)?.services.some(({ metadata }) => asksForInternalBalancer(metadata.annotations)) === true,
-    })),
+    classes.map((one) => reachEvidenceOf(one, workloadOf.get(one), choices)),
     choices,
   );
   return classes.map((old, i) =>
@@ -78,10 +85,40 @@ export function readOldControllers(
       kind: kindOf(old),
       sites: sitesOf.get(old) ?? [],
       workload: workloadOf.get(old),
+      workloads,
       config: configs.get(old),
       reach: reaches[i] ?? 'unclear',
     }),
   );
+}
+
+/** Returns the names of a controller's addresses and entry points, which `--public` and `--private` take. */
+export const reachNamesOf = (workload: ControllerWorkload): string[] =>
+  [...workload.addresses, ...(workload.kind === 'traefik' ? readTraefikSettings(workload).entryPoints : [])].map(
+    ({ name }) => name,
+  );
+
+const reachOfAddress = ({ name, seems }: ControllerAddress, choices: ReachChoices): Reach =>
+  statedReachOf(name, choices) ?? seems;
+
+function reachEvidenceOf(
+  { metadata, spec }: IngressClass,
+  workload: ControllerWorkload | undefined,
+  choices: ReachChoices,
+): ReachEvidence {
+  const { name = '' } = metadata;
+  const reaches = visitorAddressesAmong(workload?.addresses ?? []).map((one) => reachOfAddress(one, choices));
+  return {
+    name,
+    seemsPrivate:
+      spec?.controller?.includes('tailscale') === true ||
+      (reaches.length > 0 && reaches.every((one) => one === 'private')),
+    isDoubtful: reaches.length > 0 && !reaches.includes('public'),
+    // An entry point says nothing of its class, since each Traefik of a cluster has one called `websecure`.
+    hasPublicPart:
+      !PRIVATE_NAME.test(name) &&
+      workload?.addresses.some((one) => statedReachOf(one.name, choices) === 'public') === true,
+  };
 }
 
 /**
@@ -123,10 +160,21 @@ function sitesByClass(
   for (const route of cluster.ofKind('IngressRoute')) {
     const named =
       textOf(recordOf(route.spec)['ingressClassName']) ?? route.metadata?.annotations?.['kubernetes.io/ingress.class'];
-    add(named ?? traefik ?? 'traefik', route);
+    // A name that neither a class nor a Traefik has makes no controller of its own.
+    const isKnown =
+      named !== undefined &&
+      (workloads.filter(({ kind }) => kind === 'traefik').length !== 1 ||
+        byName.has(named) ||
+        isClassOfTraefikFlag(named, workloads));
+    add(isKnown ? named : (traefik ?? 'traefik'), route);
   }
   return sites;
 }
+
+const isClassOfTraefikFlag = (className: string, workloads: readonly ControllerWorkload[]): boolean =>
+  workloads.some(({ flags }) =>
+    [...flags].some(([name, value]) => /^providers\..*\.ingressclass$/i.test(name) && value === className),
+  );
 
 /** The name of ingress-nginx's controller is free, so its labels and its flags count too. */
 function controllerKindOf(
@@ -134,10 +182,8 @@ function controllerKindOf(
   workloads: readonly ControllerWorkload[],
 ): OldController['kind'] {
   const controller = spec?.controller ?? metadata.name ?? '';
-  const isNamedByTraefik = workloads.some(({ flags }) =>
-    [...flags].some(([name, value]) => /^providers\..*\.ingressclass$/i.test(name) && value === metadata.name),
-  );
-  if (controller.includes('traefik') || (spec === undefined && isNamedByTraefik)) return 'traefik';
+  if (controller.includes('traefik') || (spec === undefined && isClassOfTraefikFlag(controller, workloads)))
+    return 'traefik';
   const isNginx =
     spec === undefined ||
     (controller.includes('nginx') && !controller.startsWith('nginx.org')) ||
@@ -172,6 +218,7 @@ interface ControllerParts extends Pick<OldController, 'kind' | 'sites'> {
   cluster: ClusterExport;
   choices: ReachChoices;
   workload: ControllerWorkload | undefined;
+  workloads: readonly ControllerWorkload[];
   config: TranslatedControllerConfig | undefined;
   reach: Reach;
 }
@@ -179,15 +226,22 @@ interface ControllerParts extends Pick<OldController, 'kind' | 'sites'> {
 function controllerOf(old: IngressClass, parts: ControllerParts): OldController {
   const { kind, sites, workload, reach, choices } = parts;
   const { name = '' } = old.metadata;
-  const { settings, routes } = kind === 'traefik' ? traefikPartsOf(name, parts) : nginxPartsOf(parts);
+  const inEffect = findObjectsInEffect(parts);
+  const living = { ...parts, cluster: inEffect.cluster, sites: inEffect.sites };
+  const {
+    settings,
+    routes,
+    openAddresses,
+    refused = [],
+  } = kind === 'traefik' ? traefikPartsOf(name, living) : nginxPartsOf(living);
   const { annotations, unknowns } = settings;
+  unknowns.push(...inEffect.unknowns);
   if (kind === 'other') unknowns.push(`the ways and settings of the controller ${old.spec?.controller}`);
   else if (workload === undefined)
     unknowns.push(
       `the flags of the controller of class ${name}: its Deployment or DaemonSet was not found, or several were`,
     );
-  else if (workload.publicPorts === undefined)
-    unknowns.push(`who reached ${workload.title}: its Service was not found`);
+  else if (workload.addresses.length === 0) unknowns.push(`who reached ${workload.title}: its Service was not found`);
   if (reach === 'unclear') unknowns.push(unclearReachMessage('class', name));
   const policy = workload && findPolicyThatLimitsVisitors(workload, parts.cluster);
   if (policy !== undefined)
@@ -198,13 +252,10 @@ function controllerOf(old: IngressClass, parts: ControllerParts): OldController 
 
   const ofClass: OldBehavior[] =
     kind === 'traefik' ? [...TRAEFIK_WAYS] : protectionsAmong(annotations, 'the controller');
-  const admitted = workload?.services.flatMap(({ spec }) => spec?.loadBalancerSourceRanges ?? []) ?? [];
-  if (admitted.length > 0 && !admitted.some((range) => range.endsWith('/0'))) {
-    const list = { [annotationKeyOf('allowlist-source-range')]: admitted.join() };
-    if (ofClass.some(({ protection }) => protection === 'allowlist'))
-      settings.losses.push("loadBalancerSourceRanges of the controller's Service is lost");
-    else ofClass.push(...protectionsAmong(list, "the controller's Service"));
-  }
+  const admitted = allowlistOfAddresses(openAddresses);
+  if (admitted.length > 0 && ofClass.some(({ protection }) => protection === 'allowlist'))
+    settings.losses.push("loadBalancerSourceRanges of the controller's Service is lost");
+  else ofClass.push(...admitted);
   for (const behavior of ofClass) Object.assign(annotations, behavior.annotations);
   if (isPrivate) annotations[CLASS_ADDRESSES_ANNOTATION] = choices.privateAddresses ?? ADDRESS_PLACEHOLDER;
   else if (name !== INGRESS_CLASS_NAME) annotations[PUBLIC_CLASS_ANNOTATION] = 'true';
@@ -221,12 +272,25 @@ function controllerOf(old: IngressClass, parts: ControllerParts): OldController 
     isPrivate: route.isPrivate || isPrivate,
     behaviors: [...ofClass.map((one) => ({ ...one, isOfClass: true as const })), ...route.behaviors],
   });
-  return { ...settings, kind, proposed, sites, routes: routes.map(inClass) };
+  return {
+    ...settings,
+    kind,
+    proposed,
+    sites,
+    routes: routes.map(inClass),
+    ignored: [...inEffect.ignored, ...refused],
+  };
 }
 
-type SettingsAndRoutes = { settings: TranslatedControllerConfig; routes: OldRoute[] };
+interface SettingsAndRoutes {
+  settings: TranslatedControllerConfig;
+  routes: OldRoute[];
+  refused?: IgnoredSite[];
+  /** The addresses whose place the class takes. */
+  openAddresses: readonly ControllerAddress[];
+}
 
-function nginxPartsOf({ kind, sites, config, workload }: ControllerParts): SettingsAndRoutes {
+function nginxPartsOf({ kind, sites, config, workload, choices }: ControllerParts): SettingsAndRoutes {
   // Other controllers have no limit for uploads.
   const settings = config ?? {
     annotations: { [annotationKeyOf('proxy-body-size')]: '0' },
@@ -244,17 +308,22 @@ function nginxPartsOf({ kind, sites, config, workload }: ControllerParts): Setti
     ingress.metadata.annotations?.[annotationKeyOf('ssl-passthrough')] === 'true' &&
     workload?.flags.has('enable-ssl-passthrough') === false;
   const routes = routesOfNginxIngresses(ingresses, { isNginx: kind === 'nginx' });
+  const addresses = visitorAddressesAmong(workload?.addresses ?? []);
+  const open = addresses.filter((one) => reachOfAddress(one, choices) !== 'private');
   return {
     settings,
+    openAddresses: open.length > 0 ? open : addresses,
     routes: routes.map((route) => (wakes(route) ? { ...route, behaviors: [...route.behaviors, awake] } : route)),
   };
 }
 
-function traefikPartsOf(className: string, { cluster, choices, sites, workload }: ControllerParts): SettingsAndRoutes {
+function traefikPartsOf(className: string, parts: ControllerParts): SettingsAndRoutes {
+  const { cluster, choices, sites, workload } = parts;
   const read = readTraefikSettings(workload);
   const { changes, unknowns, nodeSettings } = read;
   const isStrict = read.flag('providers.kubernetesingress.strictprefixmatching') === 'true';
-  const store = cluster.ofKind('TLSStore').find(({ metadata }) => metadata?.name === 'default');
+  const [store, rival] = cluster.ofKind('TLSStore').filter(({ metadata }) => metadata?.name === 'default');
+  if (rival !== undefined) unknowns.push('the default certificate: several TLSStores are called default');
   const { defaultCertificate, ...rest } = recordOf(store?.spec);
   const secretName = textOf(recordOf(defaultCertificate)['secretName']);
   if (secretName !== undefined)
@@ -265,31 +334,27 @@ function traefikPartsOf(className: string, { cluster, choices, sites, workload }
     });
   if (Object.keys(rest).length > 0)
     unknowns.push(`which hosts get a certificate from ${Object.keys(rest).join(', ')} of the TLSStore default`);
-  for (const [provider, kind] of [
-    ['kubernetesingress', 'Ingress'],
-    ['kubernetescrd', 'IngressRoute'],
-  ] as const) {
-    const only = read.flag(`providers.${provider}.ingressclass`) ?? 'traefik';
-    if (
-      only !== 'traefik' &&
-      sites.some((one) => one.kind === kind && ingressClassNameOf(one as Ingress) === undefined)
-    )
-      unknowns.push(
-        `whether ${workload?.title} served the objects without a class: it is limited to the class ${only}`,
-      );
-    const isOn = [...(workload?.flags.keys() ?? [])].some((flag) =>
-      flag.toLowerCase().startsWith(`providers.${provider}`),
-    );
-    if (workload !== undefined && workload.flags.size > 0 && !isOn && sites.some((one) => one.kind === kind))
-      unknowns.push(`whether ${workload.title} served objects of the kind ${kind}: it lacks --providers.${provider}`);
-  }
+  const refused = sites.flatMap((site) =>
+    recordsOf(recordOf(site.spec)['routes']).flatMap((route, i) => {
+      const why = whyRouteIsRefused(route, read);
+      return why === undefined ? [] : { site, why: `Traefik refused its route ${i + 1}, since ${why}` };
+    }),
+  );
+  if (refused.length > 0 && read.release === undefined)
+    unknowns.push("whether rules in the syntax of Traefik 2 were served: give Traefik's image a tag with the version");
+  // The chart calls its class `traefik`, and the entry point of the dashboard too. Only the class is meant to be public.
+  const publicNames = choices.publicNames?.filter((name) => name !== 'traefik');
+  const reach = judgeTraefikReach(read.entryPoints, new Set(sites.flatMap(entryPointsNamedBy)), {
+    ...choices,
+    publicNames,
+    isClassPrivate: parts.reach === 'private',
+  });
   const around = {
     cluster,
     className,
     settings: read,
     privateAddresses: choices.privateAddresses ?? ADDRESS_PLACEHOLDER,
-    isPublicEntryPoint: (name: string) =>
-      choices.publicNames?.some((one) => one.toLowerCase() === name) === true || PUBLIC_NAME.test(name),
+    reach,
   };
   const routes = sites.flatMap((site) =>
     site.kind === 'Ingress' ? routesOfTraefikIngress(site as Ingress, around) : routesOfIngressRoute(site, around),
@@ -303,5 +368,7 @@ function traefikPartsOf(className: string, { cluster, choices, sites, workload }
       nodeSettings,
     },
     routes,
+    refused,
+    openAddresses: reach.openAddresses,
   };
 }

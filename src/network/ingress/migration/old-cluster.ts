@@ -18,7 +18,7 @@ import { closedRulesOf } from '../gateway/rules.ts';
 import { CLOSED_ANNOTATION } from '../own-annotations.ts';
 import { mergeRoutingTables } from '../route.ts';
 import { findControllerWorkloads, type NodeSettingNeed } from './controller-workload.ts';
-import { isOurClass, type OldController, readOldControllers } from './controllers.ts';
+import { isOurClass, type OldController, reachNamesOf, readOldControllers } from './controllers.ts';
 import { ClusterExport, exportedKeyOf } from './export.ts';
 import { SiteFindings, type SiteVerdict } from './findings.ts';
 import { compareGateways, GATEWAY_ROUTE_KINDS, type MovedGateways, moveGateways, tableOfGateways } from './gateways.ts';
@@ -29,7 +29,7 @@ import { planIngresses, withAnnotations, withoutClusterState } from './plan.ts';
 import { ADDRESS_PLACEHOLDER, type ReachChoices } from './reach.ts';
 import { compareRequests, type NewSite } from './requests.ts';
 import { reviewRoutingTable } from './review.ts';
-import { addControllerFindings, addReviewFindings, addSiteFindings } from './site-findings.ts';
+import { addControllerFindings, addIgnoredSiteFindings, addReviewFindings, addSiteFindings } from './site-findings.ts';
 
 export interface ClassProposal {
   class: IngressClass;
@@ -111,6 +111,18 @@ export function checkMigration(
   };
 }
 
+/** Returns all that `--public` and `--private` can name: classes, Gateways, and the addresses and entry points of controllers. */
+export function listReachNames(given: readonly KubeObject[], { classes }: MigrationReport): string[] {
+  const cluster = new ClusterExport(given);
+  const named = [...cluster.ofKind('IngressClass', 'Gateway'), ...classes.map((one) => one.class)];
+  return [
+    ...new Set([
+      ...named.flatMap(({ metadata }) => metadata?.name ?? []),
+      ...findControllerWorkloads(cluster).flatMap(reachNamesOf),
+    ]),
+  ];
+}
+
 interface NewCluster {
   cluster: ClusterExport;
   controllers: readonly OldController[];
@@ -166,7 +178,10 @@ function judge({ cluster, controllers, classes, moved, ingresses, secrets, optio
     if (controller !== undefined)
       addSiteFindings(findings, now, { review, controller, cluster, classes, secrets, ...options });
   }
-  for (const controller of controllers) addControllerFindings(findings, controller, { ingresses, ...options });
+  for (const controller of controllers) {
+    addControllerFindings(findings, controller, { ingresses, ...options });
+    addIgnoredSiteFindings(findings, controller, options);
+  }
 
   const table = mergeRoutingTables(
     ofIngresses,
