@@ -34,6 +34,7 @@ const MAY_IMPORT = {
     'network/ingress',
     'drivers/confinement/shared-log-client.ts',
     'drivers/egress',
+    'drivers/system/free-bind.ts',
     'drivers/trust.ts',
     'pkg:bcryptjs',
     'node:*',

@@ -192,6 +192,7 @@ interface Admitting {
    * The address at which clients reach the API regardless of which servers are up. It is passed on to the joining node.
    */
   clientAddress?: string | undefined;
+  siteAddress?: string | undefined;
 }
 
 /**
@@ -216,7 +217,7 @@ export async function admitNode(options: Admitting, request: JoinRequest): Promi
 }
 
 async function admitKnown(options: Admitting, request: JoinRequest): Promise<JoinResponse> {
-  const { crypto, clock, keys, records, membership, clientAddress } = options;
+  const { crypto, clock, keys, records, membership, clientAddress, siteAddress } = options;
   const { nodeName, peerAddress, role } = request;
   // Compare the clocks, because this node's clock dates the certificates and the joining node validates them with its
   // own clock.
@@ -241,7 +242,14 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
   const sealedTrust = await records.sealedTrust();
   const { trust, clusterKey } = await decryptTrustWithAnyKey(crypto, keys, sealedTrust);
   const podCidr = podCidrOf(ranges.pods, record.podIndex);
-  const place = { clusterId, member, ranges, podCidr, ...(clientAddress === undefined ? {} : { clientAddress }) };
+  const place = {
+    clusterId,
+    member,
+    ranges,
+    podCidr,
+    ...(clientAddress === undefined ? {} : { clientAddress }),
+    ...(siteAddress === undefined ? {} : { siteAddress }),
+  };
   if (role === 'agent') {
     // An agent gets neither the cluster key, with which it could decrypt the private keys of the trust roots, nor an
     // API serving certificate, with which it could impersonate a server.

@@ -43,6 +43,8 @@ export interface StoredNodeIdentity {
    * Absent if there is none.
    */
   clientAddress?: string;
+  /** The sites' address, as the server that admitted this node had it. */
+  siteAddress?: string;
   /** On agents: the API address (HOST:PORT) of each server, keyed by member name. */
   apis?: Record<string, string>;
 }

@@ -54,6 +54,8 @@ export interface JoinResponse {
   podCidr: string;
   /** The address at which clients reach the API regardless of which servers are up. Absent if there is none. */
   clientAddress?: string;
+  /** The sites' address, as the server that admitted this node had it. */
+  siteAddress?: string;
   keys: NodeKeys;
   /** Peer addresses by member. */
   peers: Record<string, string>;

@@ -10,6 +10,10 @@ import { fnvText } from '#src/base/fnv1a.ts';
 import { hostAddressOfNode, isAddressOfNode, isNodeReadyAndReachable, nodesAbleToAnnounceIp } from './node-facts.ts';
 
 const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
+/** How often addresses are announced again: three times within the lifetime of an announced address. */
+export const ANNOUNCE_MS = 3000;
+
+export const isExcludedFromBalancers = ({ metadata }: Node): boolean => metadata.labels?.[EXCLUDED] !== undefined;
 
 interface AnnouncementFacts {
   services: readonly Service[];
@@ -22,7 +26,7 @@ interface AnnouncementFacts {
 export function addressesAnnouncedBy(own: string | undefined, facts: AnnouncementFacts): string[] {
   if (own === undefined || facts.pool.length === 0) return [];
   const healthy = nodesForExternalTraffic(
-    facts.nodes.filter((node) => isNodeReadyAndReachable(node) && node.metadata.labels?.[EXCLUDED] === undefined),
+    facts.nodes.filter((node) => isNodeReadyAndReachable(node) && !isExcludedFromBalancers(node)),
   );
   return facts.services.flatMap((service) => {
     const ips = (service.status?.loadBalancer?.ingress ?? []).flatMap(({ ip = '' }) =>

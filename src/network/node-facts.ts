@@ -1,6 +1,6 @@
 /** Network information about a machine, which other machines read from the annotations of its Node objects. Pure. */
 import { nodeProblemsOf } from '#src/api/node-problems.ts';
-import { isConditionTrue } from '#src/api/object.ts';
+import { findCondition, isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { API_ADDRESS_ANNOTATION, PROVIDED_NODE_IP_ANNOTATION, ZONE_LABEL } from '#src/api/well-known.ts';
 import { isCidrWithin, outermostCidrs, parseCidr, splitCidr } from '#src/base/cidr.ts';
@@ -24,6 +24,15 @@ export const NODE_UNREACHABLE_CONDITION = 'KontikiUnanswered';
 /** Whether the node is Ready and reachable, so that other nodes may rely on it. */
 export const isNodeReadyAndReachable = ({ status }: Node): boolean =>
   isConditionTrue(status?.conditions, 'Ready') && !isConditionTrue(status?.conditions, NODE_UNREACHABLE_CONDITION);
+
+/** Whether the cluster does not hear the node. One that reports itself as not ready is not silent. */
+export const isNodeSilent = ({ status }: Node): boolean =>
+  findCondition(status?.conditions, 'Ready')?.status === 'Unknown' ||
+  isConditionTrue(status?.conditions, NODE_UNREACHABLE_CONDITION);
+
+export const SERVER_LABEL = 'node-role.kubernetes.io/control-plane';
+export const isServerNode = ({ metadata }: Node): boolean => metadata.labels?.[SERVER_LABEL] !== undefined;
+
 const WIREGUARD_PORT = 'kontiki/wireguard-port';
 
 export function nodeNetworkAnnotations({
@@ -134,18 +143,20 @@ export function isAddressOfNode(ip: string, node: Node): boolean {
   return isReached || subnetsOf(node)?.some((subnet) => splitCidr(subnet).address === ip) === true;
 }
 
+export function isInSubnetOfNode(ip: string, node: Node): boolean {
+  const address = parseCidr(`${ip}/32`);
+  return (subnetsOf(node) ?? []).some((text) => {
+    const subnet = parseCidr(text);
+    return subnet !== undefined && address !== undefined && isCidrWithin(address, subnet);
+  });
+}
+
 /**
  * Returns the nodes that may announce an address: those whose subnet contains it. An address in no subnet is assumed to
  * be routed to the nodes, so every node that can hold addresses may announce it.
  */
 export function nodesAbleToAnnounceIp(ip: string, nodes: readonly Node[]): readonly Node[] {
-  const address = parseCidr(`${ip}/32`);
-  const near = nodes.filter((node) =>
-    subnetsOf(node)?.some((text) => {
-      const subnet = parseCidr(text);
-      return subnet !== undefined && address !== undefined && isCidrWithin(address, subnet);
-    }),
-  );
+  const near = nodes.filter((node) => isInSubnetOfNode(ip, node));
   return near.length > 0 ? near : nodes.filter((node) => subnetsOf(node)?.join() !== '');
 }
 

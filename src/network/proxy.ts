@@ -25,7 +25,7 @@ import { createServerCache, type NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { indexByService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { addressesAnnouncedBy } from './announcements.ts';
+import { addressesAnnouncedBy, ANNOUNCE_MS } from './announcements.ts';
 import { createDebouncedApplier, type DebouncedApplier } from './applier.ts';
 import {
   hostAddressOfNode,
@@ -56,8 +56,6 @@ const ROUTE_CHECK_MS = 2000;
  * running `ip` for each one would cost quadratic time across the cluster.
  */
 const REST_MS_PER_ROUTE = 20;
-/** How often load balancer addresses are announced again: three times within the lifetime of an announced address. */
-const ANNOUNCE_MS = 3000;
 /** How often a node checks whether it is cut off and must release its load balancer addresses to other nodes. */
 const CUT_OFF_CHECK_MS = 1000;
 

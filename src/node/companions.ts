@@ -20,6 +20,7 @@ import { kubeletSettings } from './settings/kubelet-settings.ts';
 import { isLoopbackHost } from './network/network-address.ts';
 import { type BuiltInMetricApis, createMetricApiFallback } from './routes/own-metric-apis.ts';
 import { versionInfo } from './version.ts';
+import { siteAddressOf } from './network/moving-addresses.ts';
 
 export function createNodeIngress(
   { options, own, clientOf, cache, replica, addresses }: ServerContext,
@@ -45,6 +46,7 @@ export function createNodeIngress(
       workers: defaultProxyWorkerCount(cpuMillis / 1000),
       localhost: isLoopbackHost(config.api.host) ? localIngressPorts(config.api.sharedPort) : undefined,
       ...config.ingress,
+      siteAddress: siteAddressOf(config, own.identity),
     },
     onLeadership: (handle) => replica.members.onLeadership(handle),
   });

@@ -162,7 +162,11 @@ export function createKontikiNode(options: NodeOptions): KontikiNode {
   async function stop({ isGoingDown } = { isGoingDown: false }): Promise<void> {
     // This node keeps serving during the handover, so that its requests in progress complete on the new leader.
     await handOver();
-    if (parts) await announceStop(step, parts.kubelet, isGoingDown);
+    if (parts) {
+      const announced = announceStop(step, parts.kubelet, isGoingDown);
+      if (parts.siteAddress) await parts.siteAddress.handOver();
+      await announced;
+    }
     stopping = true;
     isRestart = !isGoingDown;
     if (!parts) return;
@@ -302,6 +306,7 @@ function sequenceOf(
     { start: () => proxy.start() },
     { start: () => dns.start() },
     { start: () => parts.ingress?.start(), stop: () => parts.ingress?.stop(isRestart()) },
+    parts.siteAddress,
     parts.telemetry,
     parts.volumes,
     parts.health,

@@ -21,6 +21,8 @@ import type { ReplicaLatencyMeter } from '#src/cluster/pace-meter.ts';
 import { createVoterManager, type VoterManager } from '#src/cluster/voters.ts';
 import type { ClusterDns } from '#src/network/dns/dns.ts';
 import type { IngressController } from '#src/network/ingress/ingress.ts';
+import type { SiteAddressKeeper } from '#src/network/site-address/site-address.ts';
+import { createServerSiteAddress } from './network/site-address.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { ServiceProxy } from '#src/network/proxy.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
@@ -89,6 +91,8 @@ export interface NodeComponents {
   health: NodeHealthMonitor;
   /** The ingress proxy; undefined if this node cannot start one. */
   ingress: IngressController | undefined;
+  /** Undefined if this server has no address for the sites. */
+  siteAddress: SiteAddressKeeper | undefined;
   /** The metrics and log history; undefined if this node keeps none. */
   telemetry: Telemetry | undefined;
   duties: LeaderDuties;
@@ -166,8 +170,9 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
     gate: () => apiServer.gate,
   });
   const unheardBy = createVoterPoll(replica.members, wire);
+  const siteAddress = createServerSiteAddress(context, ingress);
   const silence =
-    floatingAddresses(config, own.identity).length === 0
+    floatingAddresses(config, own.identity).length === 0 && siteAddress === undefined
       ? undefined
       : createUnreachableNodeMonitor({
           membership: replica.members,
@@ -222,6 +227,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
     proxy,
     health,
     silence,
+    siteAddress,
     lostMachines: ports.volumeProcess && watchMachinesOfVolumes(context, { volumes, unheardBy }),
     ingress,
     telemetry,

@@ -72,6 +72,8 @@ export interface Machine {
   /** Kills everything on the machine at once. Its disk is kept. */
   powerOff: () => Promise<void>;
   powerOn: () => Promise<void>;
+  /** Pulls the machine's cable at the switch, or plugs it in again. */
+  setCable: (state: 'up' | 'down') => void;
   /** Like `powerOn`, but without starting the node. */
   boot: () => Promise<void>;
   /** Makes the machine's engine forget its containers. Call it while the machine is off. */
@@ -113,6 +115,10 @@ export interface MachinesOptions {
   count?: number;
   /** Extra settings for each node. */
   settings?: object;
+  /** Further settings of the first node, for what the others learn when they join. */
+  firstSettings?: object;
+  /** Puts the third machine on the switch too, so that an address can move between all of them. */
+  isOneSubnet?: boolean;
   /** The number of machines, counted from the last, that run agents. */
   agents?: number;
   /** Whether nodes run as nobody, with Pods as processes, without an engine or network privileges. */
@@ -135,6 +141,7 @@ async function makeMachines(options: MachinesOptions, turn: DataplaneLock): Prom
   const env = { ...inherited(), KONTIKI_LAB: id, HOME: directory };
   const ip = (...args: string[]): void => void execFileSync(findProgram('ip') ?? 'ip', args, { stdio: 'pipe' });
   const lan = `${id}-lan`;
+  const behindRouter = options.isOneSubnet === true ? undefined : 3;
   const lanNft = (text: string): void =>
     void execFileSync('ip', ['netns', 'exec', lan, findProgram('nft') ?? 'nft', '-f', '-'], { input: text });
 
@@ -168,7 +175,7 @@ async function makeMachines(options: MachinesOptions, turn: DataplaneLock): Prom
     });
 
   function plug(name: string, at: number): { address: string; netns: string } {
-    const isBehind = at === 3;
+    const isBehind = at === behindRouter;
     const netns = `${id}-${name}`;
     const address = isBehind ? '10.99.1.3' : `10.99.0.${at}`;
     ip('netns', 'add', netns);
@@ -287,6 +294,7 @@ async function makeMachines(options: MachinesOptions, turn: DataplaneLock): Prom
         const ports = execFileSync('ip', ['-n', lan, 'link'], { encoding: 'utf8' });
         if (ports.includes(` p${at}@`)) throw new Error(`${name} is still plugged in`);
       },
+      setCable: (state) => ip('-n', lan, 'link', 'set', `p${at}`, state),
       loseContainers: () => rmSync(`${files}/docker/containers`, { recursive: true }),
       async boot() {
         if (!existsSync(`/run/netns/${netns}`)) plug(name, at);
@@ -328,7 +336,7 @@ async function makeMachines(options: MachinesOptions, turn: DataplaneLock): Prom
         times: TIMES,
         ...(all.indexOf(machine) >= all.length - (options.agents ?? 0) ? { role: 'agent' } : {}),
         ...options.settings,
-        ...(join_ ? { join: join_ } : {}),
+        ...(join_ ? { join: join_ } : options.firstSettings),
       }),
     );
 
@@ -379,7 +387,7 @@ async function makeMachines(options: MachinesOptions, turn: DataplaneLock): Prom
       const b = all.indexOf(to) + 1;
       // Through the router, Pod traffic carries the machines' addresses; on the switch it carries the Pods' own.
       const [family, which] =
-        a !== 3 && b !== 3
+        a !== behindRouter && b !== behindRouter
           ? ['bridge', `iifname "p${a}" oifname "p${b}"`]
           : ['ip', `ip saddr ${from.ip} ip daddr ${to.ip}`];
       const chain = 'chain c { type filter hook forward priority 0; };';

@@ -40,6 +40,8 @@ export interface SystemdMachine {
   reboot(): Promise<void>;
   /** Kills all of the machine's processes at once. Its disk is kept. */
   cutPower(): Promise<void>;
+  /** Pulls the machine's cable at the switch, or plugs it in again. */
+  setCable(state: 'up' | 'down'): void;
   /** Gives a powered-off machine a new disk that contains only the base system. */
   replaceDisk(): void;
 }
@@ -186,6 +188,7 @@ function createMachine({ id, name, address, lan, tree, disk, loops, shares }: Ma
       await afterEnd();
       await machine.boot();
     },
+    setCable: (state) => ip('-n', lan, 'link', 'set', port, state),
     async cutPower() {
       if (holder === undefined) return;
       if (holder.exitCode === null && holder.signalCode === null) process.kill(initPid() || holder.pid!, 'SIGKILL');

@@ -290,6 +290,8 @@ export interface Dataplane {
    * addresses. Only the data plane's owner calls it.
    */
   announce(ips: readonly string[]): Promise<void>;
+  /** Absent where a node cannot hold further addresses. */
+  siteAddress?: SiteAddressAnnouncer;
   /** Serve these health checks to load balancers; only the owner calls it. */
   applyHealthChecks(checks: readonly LoadBalancerHealthCheck[]): Promise<void>;
   /** Replace all policies for the Pods of this node. Each node calls it for its own Pods. */
@@ -305,4 +307,34 @@ export interface Dataplane {
    * Removes everything that this cluster created (veths, tables, addresses). It is called on a clean `kontiki down`.
    */
   removeAll(): Promise<void>;
+}
+
+/** The ports that the Ingress proxy has open at the sites' address. */
+export interface SiteAddressPorts {
+  tcp: readonly number[];
+  udp: readonly number[];
+}
+
+/** A program and its arguments. It comes from the node's settings, and never from an object of the API. */
+export interface SiteAddressCommand {
+  words: readonly string[];
+  timeoutMs: number;
+}
+
+/** The two ways to bring the sites' address to this machine: on the local network, and through a provider. */
+export interface SiteAddressAnnouncer {
+  /**
+   * Holds the address as `announce` does, and admits only these ports at it. The neighbours are told only with `isAttracting`.
+   * Rejects if the address has no working link.
+   */
+  hold(address: { ip: string; ports: SiteAddressPorts; isAttracting: boolean }): Promise<void>;
+  /** It is cheap when nothing is held. */
+  release(): Promise<void>;
+  /** Runs the command once. It is killed with its children at its timeout, or by `signal`. Rejects unless it exits with 0. */
+  route(
+    this: void,
+    command: SiteAddressCommand,
+    to: { ip: string; nodeName: string },
+    signal: AbortSignal,
+  ): Promise<void>;
 }

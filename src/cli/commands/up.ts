@@ -58,7 +58,9 @@ export async function upCommand(args: string[]): Promise<number> {
     requireLinux('a node that other machines join');
     return await bringUpFirstHostNode(layout.directory, flags);
   }
-  const lone = ['address-for-clients', 'name', 'peers', 'background'].find((name) => flags.values[name] !== undefined);
+  const lone = ['address-for-clients', 'address-for-sites', 'name', 'peers', 'background'].find(
+    (name) => flags.values[name] !== undefined,
+  );
   if (lone !== undefined)
     throw new UsageError(`--${lone} is for a node that other machines join; add --host, the address of this machine`);
   const onReady = flags.values['json'] === true ? reserveOutputForJson(layout) : undefined;

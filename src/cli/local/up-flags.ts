@@ -123,6 +123,7 @@ export const buildUpCommandFlags = ({ nodes, port, runtime }: LocalClusterDefaul
     meaning: "with --host: the other nodes' peer addresses, after all addresses have changed",
   },
   ...settingFlags('address-for-clients'),
+  ...settingFlags('address-for-sites'),
   name: { type: 'string', value: 'NAME', meaning: "with --host: the node's name (default: the host name)" },
   background: { ...NEW_NODE_FLAGS.background, meaning: `with --host: ${NEW_NODE_FLAGS.background.meaning}` },
 });

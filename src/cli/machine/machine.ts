@@ -57,15 +57,27 @@ export function buildFirstNodeSettings(options: {
   isAgent?: boolean;
   /** The address that clients use; '' means the servers' own addresses. */
   clientAddress?: string;
+  siteAddress?: string | undefined;
 }): NodeSettingsFile {
-  const { name, host, port, peerPort, runtime, join: joining, isAgent = false, clientAddress = '' } = options;
+  const {
+    name,
+    host,
+    port,
+    peerPort,
+    runtime,
+    join: joining,
+    isAgent = false,
+    clientAddress = '',
+    siteAddress,
+  } = options;
+  const network = { ...(clientAddress !== '' && { clientAddress }), ...(siteAddress !== undefined && { siteAddress }) };
   return {
     name,
     ...(isAgent ? { role: 'agent' } : {}),
     api: { host, port },
     peer: { host, port: peerPort, advertise: `${host}:${peerPort}` },
     runtime,
-    ...(clientAddress === '' ? {} : { network: { clientAddress } }),
+    ...(Object.keys(network).length === 0 ? {} : { network }),
     ...(joining === undefined ? {} : { join: joining }),
   };
 }

@@ -30,7 +30,7 @@ export interface NodeSettingsFile {
   api: { host: string; port: number };
   peer: { host: string; port: number; advertise: string };
   runtime: NodeConfig['runtime'];
-  network?: { clientAddress: string };
+  network?: { clientAddress?: string; siteAddress?: string };
   ranges?: NodeConfig['ranges'];
   join?: { server: string; token: string };
 }

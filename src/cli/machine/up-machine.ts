@@ -18,6 +18,7 @@ import {
 import { readNodeSettingsFile } from './settings-file.ts';
 import { requireDataOrJoinToken, startNode } from './start.ts';
 import { findSupervisor, settingsFileOf } from './supervisor.ts';
+import { changeSiteAddress, readSiteAddressFlag } from './site-address-flag.ts';
 
 const LOCAL_FLAGS = ['nodes', 'config', 'keep'];
 
@@ -54,10 +55,10 @@ export async function bringUpFirstHostNode(directory: string, flags: ParsedFlags
   const supervisor = await findSupervisor(directory);
   if (supervisor !== undefined && !isFresh) {
     requireDataOrJoinToken(supervisor);
-    if (hasHost) {
-      requireSame(settingsFileOf(supervisor), flags);
-      await startNodeAtAddress(supervisor, wish, peers);
-    } else await startNode(supervisor);
+    if (hasHost) requireSame(settingsFileOf(supervisor), flags);
+    await changeSiteAddress(supervisor, flags);
+    if (hasHost) await startNodeAtAddress(supervisor, wish, peers);
+    else await startNode(supervisor);
     return 0;
   }
   if (Object.keys(peers).length > 0)
@@ -68,6 +69,7 @@ export async function bringUpFirstHostNode(directory: string, flags: ParsedFlags
     host: wish.host,
     ...readPortAndRuntimeFlags(flags, earlier),
     clientAddress: readTextFlag(flags, 'address-for-clients', ''),
+    siteAddress: readSiteAddressFlag(flags, wish.host),
   });
   return await startNewNode(directory, { ...settings, ...ranges }, wish);
 }

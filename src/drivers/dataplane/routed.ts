@@ -8,7 +8,7 @@ import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 import type { Dataplane, NetworkCheckResult, NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
-import { createAddressAnnouncer } from './announcer.ts';
+import { createAddressAnnouncer, createSiteAddressAnnouncer } from './announcer.ts';
 import { createConntrackFlowCleaner } from './conntrack.ts';
 import { createHealthCheckServers } from './health-checks.ts';
 import { createDataplaneLock, type DataplaneLock } from './ownership.ts';
@@ -136,6 +136,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   const owns = (): boolean => ownership?.owns() ?? false;
   const services = createDualStackServiceRules(tools, log, owns);
   const announcer = createAddressAnnouncer(tools, log);
+  const siteAddress = createSiteAddressAnnouncer(tools, log, () => (ended ? undefined : network));
   const health = createHealthCheckServers(log);
   const hostPorts = createHostPortRuleWriter({ nft: tools.nft, conntrack, log });
   const policies = createNetworkPolicyNftWriter(tools.nft, hostPorts, log);
@@ -278,6 +279,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
         reportOrClearProblem(log.problems, UNREACHED, routes.limits().join('; ') || undefined);
       }),
     announce: (ips) => asOwner('announces addresses', () => announcer.apply(known(), ips)),
+    siteAddress,
     applyHealthChecks(checks) {
       health.apply(ended || !ownership?.owns() ? [] : checks);
       return Promise.resolve();
@@ -299,6 +301,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       await hostPorts.end();
       await ownership?.settled();
       await announcer.apply(network, []);
+      await siteAddress.release();
       health.close();
       await removeClusterNetwork(tools, network.clusterId);
     },

@@ -15,8 +15,10 @@ import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { createDebouncedApplier } from '#src/network/applier.ts';
-import { nodeInternalIpOf } from '#src/network/node-facts.ts';
+import { isServerNode, nodeInternalIpOf } from '#src/network/node-facts.ts';
 import type { IngressEntrance } from './route.ts';
+import { publishedSiteAddresses } from '../site-address/claims.ts';
+import { answersAtSiteAddress } from './class/site-entrance.ts';
 
 export const INGRESS_PORTS_ANNOTATION = 'kontiki/ingress-ports';
 /** The addresses of `ingress.addresses` at which a node serves Ingresses, separated by commas. */
@@ -42,30 +44,48 @@ export function ingressStatusAddresses(
   nodes: readonly Node[],
   entrance: IngressEntrance = {},
 ): IngressLoadBalancerIngress[] {
+  const moving = siteAddressesFor(nodes, entrance);
+  const ready = nodesForExternalTraffic(nodes.filter(({ status }) => isConditionTrue(status?.conditions, 'Ready')));
   const found = new Map<string, IngressLoadBalancerIngress>();
-  for (const node of nodesForExternalTraffic(
-    nodes.filter(({ status }) => isConditionTrue(status?.conditions, 'Ready')),
-  )) {
-    const usual = node.metadata.annotations?.[INGRESS_PORTS_ANNOTATION];
-    if (usual === undefined || !/^\d+,\d+$/.test(usual)) continue;
-    const ports = entrance.ports === undefined ? usual : `${entrance.ports.http},${entrance.ports.https}`;
-    if (ports !== usual && !runsIngressProxy(node)) continue;
-    const own = nodeInternalIpOf(node);
-    const listed = listedIngressAddressesOf(node);
-    // The default ports are omitted from the status, because clients try them anyway.
-    const announced =
-      ports === USUAL ? {} : { ports: ports.split(',').map((port) => ({ port: Number(port), protocol: 'TCP' })) };
-    const all = own === undefined ? listed : [...listed, own];
-    const tied = entrance.addresses && all.filter((ip) => entrance.addresses?.some((range) => isIpInRange(ip, range)));
-    for (const ip of tied ?? (listed.length > 0 ? listed : all)) {
-      const before = found.get(ip);
-      // If several nodes share an address, list only the default ports, or else the lowest ones.
-      if (before === undefined || (before.ports?.[0]?.port ?? 0) > (announced.ports?.[0]?.port ?? 0))
-        found.set(ip, { ip, ...announced });
-    }
+  for (const place of ready.flatMap((node) => ingressAddressesOfNode(node, entrance, moving.length > 0))) {
+    const before = found.get(place.ip);
+    // If several nodes share an address, list only the default ports, or else the lowest ones.
+    if (before === undefined || (before.ports?.[0]?.port ?? 0) > (place.ports?.[0]?.port ?? 0))
+      found.set(place.ip, place);
   }
-  return [...found.values()].toSorted((a, b) => ((a.ip ?? '') < (b.ip ?? '') ? -1 : 1));
+  return [
+    ...moving.map((ip) => statusEntryOf(ip, portsOf(entrance) ?? USUAL)),
+    ...[...found.values()].toSorted((a, b) => ((a.ip ?? '') < (b.ip ?? '') ? -1 : 1)),
+  ];
 }
+
+/** An entrance with every address at which a node accepts visitors. DNS may point to any of them, whatever a status shows. */
+export const ALL_ADDRESSES_ENTRANCE: IngressEntrance = { addresses: ['0.0.0.0/0', '::/0'] };
+
+type StatusEntry = IngressLoadBalancerIngress & { ip: string };
+
+/** Returns the sites' address, if the cluster has one and the class answers there. */
+export const siteAddressesFor = (nodes: readonly Node[], entrance: IngressEntrance): string[] =>
+  publishedSiteAddresses(nodes).filter((ip) => answersAtSiteAddress(entrance, ip));
+
+/** Returns what one node adds to the status while it is healthy. The sites' address replaces its own, as listed ones do. */
+export function ingressAddressesOfNode(node: Node, entrance: IngressEntrance, hasSiteAddress: boolean): StatusEntry[] {
+  const usual = node.metadata.annotations?.[INGRESS_PORTS_ANNOTATION];
+  if (usual === undefined || !/^\d+,\d+$/.test(usual)) return [];
+  const ports = portsOf(entrance) ?? usual;
+  if (ports !== usual && !runsIngressProxy(node)) return [];
+  const own = nodeInternalIpOf(node);
+  const listed = listedIngressAddressesOf(node);
+  const all = own === undefined ? listed : [...listed, own];
+  const tied = entrance.addresses && all.filter((ip) => entrance.addresses?.some((range) => isIpInRange(ip, range)));
+  return (tied ?? (listed.length > 0 || hasSiteAddress ? listed : all)).map((ip) => statusEntryOf(ip, ports));
+}
+
+const portsOf = ({ ports }: IngressEntrance): string | undefined => ports && `${ports.http},${ports.https}`;
+
+/** The default ports are omitted from the status, because clients try them anyway. */
+const statusEntryOf = (ip: string, ports: string): StatusEntry =>
+  ports === USUAL ? { ip } : { ip, ports: ports.split(',').map((port) => ({ port: Number(port), protocol: 'TCP' })) };
 
 export function isIpInRange(ip: string, range: string): boolean {
   const inner = parseCidr(`${ip}/${isIpv6(ip) ? 128 : 32}`);
@@ -74,8 +94,7 @@ export function isIpInRange(ip: string, range: string): boolean {
 }
 
 /** Whether a node runs a proxy when there are Ingresses. Agents only forward connections to those of the servers. */
-export const runsIngressProxy = ({ metadata }: Node): boolean =>
-  metadata.labels?.['node-role.kubernetes.io/control-plane'] !== undefined;
+export const runsIngressProxy = isServerNode;
 
 const REPAIR_MS = 60_000;
 

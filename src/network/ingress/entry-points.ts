@@ -7,6 +7,7 @@ import type { ConfigMap, Namespace, Secret } from '#src/api/objects/namespace.ts
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { isPortClosedByFirewall } from '../node-facts.ts';
+import { serversBySiteAddress, siteAddressHolder } from '../site-address/claims.ts';
 import { INGRESS_PORTS_ANNOTATION, ingressStatusAddresses, listedIngressAddressesOf } from './announce.ts';
 import {
   GATEWAY_PORTS_ANNOTATION,
@@ -43,6 +44,8 @@ export interface IngressEntryPoint {
   of?: string;
   /** The node whose firewall closes this port. */
   closedOn?: string;
+  /** Set at the sites' address. */
+  siteAddress?: { ip: string; isHeld: boolean };
 }
 
 /** The objects of Gateway API, and what they refer to. */
@@ -118,7 +121,7 @@ export function listIngressEntryPoints(
     const internal = node.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
     return [...new Set([...listedIngressAddressesOf(node), internal])].map((ip) => ({ ip, node }));
   });
-  const shared = places.flatMap(({ ip, node }): IngressEntryPoint[] => {
+  const waysAt = ({ ip, node }: { ip: string | undefined; node: Node }): IngressEntryPoint[] => {
     const { metadata } = node;
     const [http, https] = metadata.annotations?.[INGRESS_PORTS_ANNOTATION]?.split(',').map(Number) ?? [];
     if (ip === undefined || http === undefined || https === undefined) return [];
@@ -131,8 +134,13 @@ export function listIngressEntryPoints(
       { ...wayTo(ip, https, { port: HTTPS, protocol: 'https' }), isForIngresses: true },
       ...more,
     ].map((way) => (isPortClosedByFirewall(node, way.port) ? { ...way, closedOn: metadata.name ?? '' } : way));
+  };
+  const moving = [...serversBySiteAddress(nodes)].flatMap(([ip, servers]) => {
+    const holder = siteAddressHolder(servers);
+    const siteAddress = { ip, isHeld: holder !== undefined };
+    return (holder ? [holder] : servers).flatMap(waysAt).map((way) => ({ ...way, siteAddress }));
   });
-  return [...shared, ...own];
+  return [...moving, ...places.flatMap(waysAt), ...own];
 }
 
 /** Returns where the proxies listen for the IngressClasses that have ports of their own. */

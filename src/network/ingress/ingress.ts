@@ -52,6 +52,8 @@ import { ACME_ORDERS_NAMESPACE, acmeOrderSecretName, decodeSecretValue, isAcmeOr
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { SELF_TEST_HOST } from './route.ts';
 import { createSiteVisitor, type SiteVisitor } from './visits/schedule.ts';
+import { SITE_ADDRESS_ANNOTATION } from '../site-address/claims.ts';
+import { isNodeSilent } from '../node-facts.ts';
 
 /** The resync interval, which is the same as for the Service rules. Nothing is sent if nothing has changed. */
 const REPAIR_MS = 60_000;
@@ -149,6 +151,8 @@ export function createIngressController(options: IngressControllerOptions): Ingr
     announcer.say(ports, {
       [INGRESS_ADDRESSES_ANNOTATION]: addresses,
       [INGRESS_READS_AGENTS_ANNOTATION]: ports && 'true',
+      // A server that no longer has the setting withdraws its claim.
+      ...(settings.siteAddress === undefined && { [SITE_ADDRESS_ANNOTATION]: undefined }),
     });
   const runner = createIngressProxySupervisor({
     companions: options.companions,
@@ -206,7 +210,8 @@ export function createIngressController(options: IngressControllerOptions): Ingr
           ...gateways.requesters(),
         ]),
       );
-    const isNeeded = sites.size > 0 || hasGateways;
+    // The sites' address is held from the first day, so that it can be tested before a site depends on it.
+    const isNeeded = sites.size > 0 || hasGateways || settings.siteAddress !== undefined;
     if (isNeeded && fallback === undefined)
       ledger.put('ingresses', 'certificates', SELF_SIGNED, (fallback = await selfSigned(crypto)));
     runner.use(isNeeded);
@@ -226,9 +231,9 @@ export function createIngressController(options: IngressControllerOptions): Ingr
         applier.changed();
       });
     stock.follow({ tableChanged: () => applier.changed(), statusChanged: (ingress) => keeper.saw(ingress) });
-    runner.setAgents(ingressAgentsOf(nodes.list(), nodeName));
+    tellProxyOfNodes(runner, nodes.list(), nodeName);
     leaveNodes = nodes.onChange((_, { metadata }) => {
-      runner.setAgents(ingressAgentsOf(nodes.list(), nodeName));
+      tellProxyOfNodes(runner, nodes.list(), nodeName);
       keeper.reconcile();
       if (metadata.name === nodeName) announcer.reconcile();
     });
@@ -265,6 +270,12 @@ export function createIngressController(options: IngressControllerOptions): Ingr
       return { type: 'http', ...place, scheme: 'http', path: '/', headers: [{ name: 'Host', value: SELF_TEST_HOST }] };
     },
   };
+}
+
+function tellProxyOfNodes(runner: IngressProxySupervisor, nodes: readonly Node[], own: string): void {
+  runner.setAgents(ingressAgentsOf(nodes, own));
+  const silent = nodes.filter((node) => node.metadata.name !== own && isNodeSilent(node));
+  runner.setSilentRanges(silent.flatMap(({ spec }) => spec?.podCIDRs ?? spec?.podCIDR ?? []));
 }
 
 function visitorOf(

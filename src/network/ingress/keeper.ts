@@ -9,7 +9,7 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
-import { ingressStatusAddresses } from './announce.ts';
+import { ALL_ADDRESSES_ENTRANCE, ingressStatusAddresses } from './announce.ts';
 import { certificateHostsOf } from './ingress-certificates.ts';
 import type { IngressAnnotationProblem } from './problem.ts';
 import { ingressKeyOf, type IngressProblemReport } from './sites.ts';
@@ -57,6 +57,7 @@ export function createIngressStatusWriter(options: {
   let remindedMs = clock.monotonicMs();
   /** The Events recorded for each Ingress: maps its key to the time and reason of each message. */
   const said = new Map<string, Map<string, { atMs: number; reason: string }>>();
+  let tied: IngressLoadBalancerIngress[] = [];
   let addresses: IngressLoadBalancerIngress[] = [];
 
   const problemsOf = ({ ingress, problems }: IngressProblemReport): IngressAnnotationProblem[] => [
@@ -190,7 +191,10 @@ export function createIngressStatusWriter(options: {
     },
     reconcile() {
       const next = ingressStatusAddresses(options.nodes());
-      if (isSame(next, addresses)) return;
+      // The sites' address hides the nodes' own from `next`, but private classes still show those.
+      const nextTied = ingressStatusAddresses(options.nodes(), ALL_ADDRESSES_ENTRANCE);
+      if (isSame([next, nextTied], [addresses, tied])) return;
+      tied = nextTied;
       addresses = next;
       if (all.size > 0) markAllDue();
     },

@@ -30,6 +30,8 @@ export const INGRESS_CONNECTIONS_PER_CLIENT_DEFAULT = 2000;
 export interface IngressProxySettings {
   /** The addresses for visitors. The proxy listens at them beside the node's own, and Ingresses show them instead of it. */
   addresses?: readonly string[];
+  /** The sites' address. The proxy listens at it whether or not this machine holds it. */
+  siteAddress?: string | undefined;
   /** The address ranges of load balancers whose PROXY header is trusted to name the client's address. */
   proxyProtocolFrom?: readonly string[];
   /** The address ranges of balancers and CDNs whose fields `X-Forwarded-*` are trusted. */
@@ -59,6 +61,7 @@ export const HSTS_HEADER_DEFAULT = 'max-age=31536000; includeSubDomains';
 
 /** A question that a node asks its proxy. */
 export type IngressProxyQuery =
+  | { of: 'site-ports' }
   | { of: 'answers'; namespace: string }
   | ({ of: 'log' } & AccessLogQuery)
   | { of: 'visit'; order: VisitOrder };
@@ -97,6 +100,8 @@ export type MessageToIngressProxy =
   /** A complete table that replaces the current one. */
   | { type: 'table'; table: RoutingTable }
   | ({ type: 'agents' } & IngressAgents)
+  /** The Pod ranges of the other nodes that the cluster does not hear. */
+  | { type: 'silent'; ranges: readonly string[] }
   /** The proxy responds with a `reply` that has the same id. */
   | { type: 'query'; id: number; query: IngressProxyQuery }
   /** Tells the proxy to accept no new clients and to exit when all requests have been answered. */

@@ -76,6 +76,8 @@ export interface IngressProxySupervisor {
   use(isNeeded: boolean): void;
   /** Tells the proxy about the agents, if they have changed. */
   setAgents(agents: IngressAgents): void;
+  /** Tells the proxy the Pod ranges of silent nodes, if they have changed. */
+  setSilentRanges(ranges: readonly string[]): void;
   /** Stops the proxy. With `isRestart`, the proxy keeps its ports open for the proxy of the node's next process. */
   stop(isRestart?: boolean): void;
   /** The metrics in Prometheus' text format; '' if no proxy runs. */
@@ -110,6 +112,7 @@ export function createIngressProxySupervisor(options: {
   let ports: string | undefined;
   let addresses: readonly string[] = [];
   let agents: IngressAgents = { addresses: [] };
+  let silentRanges: readonly string[] = [];
 
   const queries = new PendingCalls({
     clock,
@@ -179,6 +182,7 @@ export function createIngressProxySupervisor(options: {
         ...settings,
       },
       ...(agents.addresses.length === 0 ? [] : [{ type: 'agents', ...agents }]),
+      ...(silentRanges.length === 0 ? [] : [{ type: 'silent', ranges: silentRanges }]),
       ...changes(true),
     ],
     message: (message) => take(message as MessageFromIngressProxy),
@@ -214,6 +218,11 @@ export function createIngressProxySupervisor(options: {
         return;
       agents = next;
       if (proxy.state === 'running') proxy.send({ type: 'agents', ...agents });
+    },
+    setSilentRanges(ranges) {
+      if (ranges.join() === silentRanges.join()) return;
+      silentRanges = ranges;
+      if (proxy.state === 'running') proxy.send({ type: 'silent', ranges });
     },
     stop,
     metricsText: () => metrics,

@@ -329,6 +329,7 @@ async function join(
         createdAtMs: ports.clock.wallMs(),
         podCidr: answer.podCidr,
         ...(answer.clientAddress === undefined ? {} : { clientAddress: answer.clientAddress }),
+        ...(answer.siteAddress === undefined ? {} : { siteAddress: answer.siteAddress }),
         ranges: answer.ranges,
         peers: answer.peers,
       };

@@ -16,11 +16,20 @@ export function sharedApiAddressOf(
   return ip === undefined ? undefined : { ip, port: api.port };
 }
 
-/** Returns all floating addresses: addresses in the local network that one machine at a time holds. */
+/** Returns the floating addresses of Services: addresses in the local network that one machine at a time holds. */
 export function floatingAddresses(
   config: Pick<NodeConfig, 'network' | 'api'>,
   settings: { clientAddress?: string },
 ): string[] {
   const clients = sharedApiAddressOf(config, settings);
   return clients === undefined ? config.network.loadBalancer : [...config.network.loadBalancer, clients.ip];
+}
+
+/** Returns the sites' address. The setting `none` overrides the one that was learned when joining. */
+export function siteAddressOf(
+  { network }: Pick<NodeConfig, 'network'>,
+  learned: { siteAddress?: string },
+): string | undefined {
+  const ip = network.siteAddress ?? learned.siteAddress;
+  return ip === 'none' ? undefined : ip;
 }

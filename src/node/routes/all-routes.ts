@@ -4,7 +4,7 @@
  */
 import { createKubeconfigPermissions } from '../credentials/access-rights.ts';
 import { createDoctorService } from '#src/health/examination.ts';
-import { sharedApiAddressOf } from '../network/moving-addresses.ts';
+import { sharedApiAddressOf, siteAddressOf } from '../network/moving-addresses.ts';
 import type { ServerVolumes } from '../storage/volumes.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { TrustRotator } from '#src/cluster/rotator.ts';
@@ -222,6 +222,7 @@ function clusterRoutesOf(
     name: config.name,
     clusterId: own.identity.clusterId,
     clientAddress: sharedApiAddressOf(config, own.identity)?.ip,
+    siteAddress: siteAddressOf(config, own.identity),
     store: () => replica.store,
     confirm: () => replica.reads.confirm({ type: 'linearizable' }, { deadlineMs: BACKUP_CONFIRM_MS }),
     imageRoutes: imageRoutes({

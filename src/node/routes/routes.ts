@@ -69,6 +69,7 @@ interface RouteOptions {
   name: string;
   clusterId: string;
   clientAddress: string | undefined;
+  siteAddress: string | undefined;
   store: () => KeyValueStore;
   /** Resolves when the local state includes all previously acknowledged writes. */
   confirm: () => Promise<unknown>;
@@ -255,8 +256,9 @@ function createMemberChanges(options: {
   wire: Wire;
   /** The shared API address that is given to joining nodes, which works whichever servers are up. */
   clientAddress: string | undefined;
+  siteAddress: string | undefined;
 }): MemberChanges {
-  const { ports, keys, records, membership, wire, clientAddress } = options;
+  const { ports, keys, records, membership, wire, clientAddress, siteAddress } = options;
   const { clock, crypto } = ports;
 
   function requireLeader(): string {
@@ -274,7 +276,7 @@ function createMemberChanges(options: {
   }
 
   const admit = (body: unknown): Promise<unknown> =>
-    admitNode({ crypto, clock, keys, records, membership, clientAddress }, parseJoinRequest(body));
+    admitNode({ crypto, clock, keys, records, membership, clientAddress, siteAddress }, parseJoinRequest(body));
   const change = (body: unknown): Promise<unknown> =>
     executeMembershipRequest(
       { membership, records, clock, isHeard: (agent) => reachablePeers(wire).has(agent) },

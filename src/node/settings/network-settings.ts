@@ -157,6 +157,21 @@ const IPV6_SECTION = settingSection(
   },
 );
 
+export const SITE_ADDRESS_WANTED = "a free IPv4 address that visitors can reach, such as 192.0.2.100, or 'none'";
+
+export const isSiteAddressSetting = (text: string): boolean =>
+  text === 'none' || (isIpv4(text) && parseAddressRange(text) !== undefined && Number.parseInt(text, 10) < 224);
+
+function commandWords(value: unknown, field: string): string[] {
+  const isWords = Array.isArray(value) && value.every((word): word is string => typeof word === 'string');
+  if (isWords && value[0]?.startsWith('/') === true) return value;
+  throw invalidFieldError(
+    field,
+    value,
+    "a list of strings that begins with an absolute path, such as [/etc/kontiki/take-address, '4711']",
+  );
+}
+
 const FREE_ADDRESS = 'a free IPv4 address in the network of the servers, outside network.loadBalancer';
 
 export const NETWORK_SECTION = settingSection(
@@ -191,11 +206,37 @@ export const NETWORK_SECTION = settingSection(
       },
       doc: 'a [shared IPv4 address for the API](../operations.md#one-address-for-kubectl); set on each server',
     },
+    siteAddress: {
+      check: textValidator(isSiteAddressSetting, SITE_ADDRESS_WANTED),
+      defaultText: 'learned when joining',
+      flag: {
+        name: 'address-for-sites',
+        value: 'ADDRESS',
+        meaning: 'with --host: a free IPv4 address for Ingresses and Gateways, which moves to a healthy server',
+      },
+      doc: '[one IPv4 address for the sites](../site-address.md), or `none`; the same on each server',
+    },
+    siteAddressCommand: {
+      check: commandWords,
+      doc: 'the program and arguments that [route it to this machine](../site-address.md#rented-machines)',
+    },
+    siteAddressCommandTimeoutMs: {
+      check: integerRangeValidator(100, 600_000),
+      defaultText: '20000',
+      doc: 'the time after which that command is killed',
+    },
   },
   (network) => {
     const pool = network.loadBalancer.flatMap((range) => parseAddressRange(range) ?? []);
     if (network.clientAddress !== undefined && isInAddressPool(pool, network.clientAddress))
       throw invalidFieldError('network.clientAddress', network.clientAddress, FREE_ADDRESS);
+    const { siteAddress } = network;
+    if (siteAddress !== undefined && (siteAddress === network.clientAddress || isInAddressPool(pool, siteAddress)))
+      throw invalidFieldError(
+        'network.siteAddress',
+        siteAddress,
+        'an address other than network.clientAddress and those of network.loadBalancer',
+      );
     return network;
   },
 );

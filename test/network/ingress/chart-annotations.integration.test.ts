@@ -5,7 +5,7 @@ import { connect, createServer } from 'node:tls';
 import test from 'ava';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import { emptyKeyedRoutingTable } from '#src/network/ingress/parts.ts';
-import { createPodBalancer } from '#src/network/ingress/process/balance.ts';
+import { createPodBalancer, type PodBalancerChoice } from '#src/network/ingress/process/balance.ts';
 import { IngressRouteIndex } from '#src/network/ingress/sites.ts';
 import { buildRoutingTable, type RoutingTableInputs } from '#src/network/ingress/table.ts';
 import { CONFIG_MAPS, INGRESSES, ingressLab } from '#test/support/ingress-lab.ts';
@@ -261,6 +261,18 @@ test('upstream-hash-by sends requests with the same key to the same Pod', async 
   const first = await round();
   t.true(new Set(first).size > 1);
   t.deepEqual(await round(), first);
+});
+
+test('the Pod of a silent node gets a turn only when no other is left, but keeps its hash keys', (t) => {
+  const held = emptyKeyedRoutingTable();
+  held.pools.set('pods', poolOf([81, 82]));
+  const balancer = createPodBalancer(held, () => 0, { isSilent: ({ port }) => port === 81 });
+  const route = routeOf('/', 'pods');
+  const choose = (tried: string[], key?: string) =>
+    (balancer.choose(route, [], tried, key) as PodBalancerChoice).endpoint;
+  t.deepEqual([choose([]).port, choose([]).port], [82, 82]);
+  t.is(choose([choose([]).name]).port, 81);
+  t.true(Array.from({ length: 20 }, (_, i) => choose([], `/user/${i}`).port).includes(81));
 });
 
 test('hashing spreads keys evenly, and a Pod that leaves moves only its own keys', (t) => {

@@ -40,6 +40,21 @@ const refusals: [title: string, settings: unknown, message: RegExp][] = [
     { ...base, network: { clientAddress: '192.0.2.9', loadBalancer: ['192.0.2.1-192.0.2.20'] } },
     /'network\.clientAddress' is "192\.0\.2\.9"; it must be a free IPv4 address/,
   ],
+  ...['127.0.0.1', '224.1.0.1', '2001:db8::1', '192.0.2.0/24'].map((siteAddress): [string, object, RegExp] => [
+    `${siteAddress} as the sites' address`,
+    { ...base, network: { siteAddress } },
+    new RegExp(`'network.siteAddress' is "${siteAddress}"; it must be a free IPv4`),
+  ]),
+  [
+    'one address for sites and clients',
+    { ...base, network: { siteAddress: '192.0.2.9', clientAddress: '192.0.2.9' } },
+    /other than network\.clientAddress/,
+  ],
+  [
+    'a command in one string',
+    { ...base, network: { siteAddressCommand: 'take-address 1' } },
+    /begins with an absolute path/,
+  ],
   [
     'an issuer without TLS',
     { ...base, authentication: { oidc: { issuerUrl: 'http://a', clientId: 'k' } } },

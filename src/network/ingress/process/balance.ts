@@ -85,11 +85,17 @@ function scoreOf(hash: number): number {
 /**
  * Creates a balancer for one routing table. `draw` returns a random number in [0, 1). `absences` holds the Pods that
  * are being skipped, and is shared with the balancers of later tables.
+ *
+ * The Pods of a lost machine stay ready for 40 s, and each request to one costs its visitor seconds. So round-robin passes over
+ * those for which `isSilent` holds. Cookies and hashes still lead to them, since a node that only restarts is silent, too.
  */
 export function createPodBalancer(
   { pools, routes }: Pick<KeyedRoutingTable, 'pools' | 'routes'>,
   draw: () => number,
-  absences: SkippedEndpoints = new Map(),
+  {
+    absences = new Map(),
+    isSilent,
+  }: { absences?: SkippedEndpoints; isSilent?: (endpoint: BalancedEndpoint) => boolean } = {},
 ): PodBalancer {
   const known = preparedPools(pools, draw);
   const shares = new Map<IngressRoute, readonly Share[]>();
@@ -149,7 +155,7 @@ export function createPodBalancer(
       const endpoint = endpoints[pool.turn];
       pool.turn = (pool.turn + 1) % endpoints.length;
       if (endpoint === undefined || tried.includes(endpoint.name)) continue;
-      if (isPresent(endpoint)) return endpoint;
+      if (isSilent?.(endpoint) !== true && isPresent(endpoint)) return endpoint;
       absent ??= endpoint;
     }
     return absent;

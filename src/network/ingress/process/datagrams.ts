@@ -6,6 +6,8 @@ import { createSocket, type Socket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
 import type { RoutingListener } from '#src/network/ingress/route.ts';
 import type { BalancedEndpoint } from './balance.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { bindToAbsentAddress } from '#src/drivers/system/free-bind.ts';
 
 /** The maximum number of concurrent clients on one port. Each needs a socket. */
 const CLIENTS_MAX = 10_000;
@@ -25,6 +27,7 @@ interface Port {
 interface Datagrams {
   /** Opens and closes ports until they match the listeners. Returns the reason for each port that is not open. */
   follow(listeners: readonly RoutingListener[], host: string): Promise<Record<string, string>>;
+  openPorts(): number[];
   /** Forgets idle clients. Called every second. */
   check(): void;
   close(): void;
@@ -34,8 +37,12 @@ const typeFor = (host: string): 'udp4' | 'udp6' => (isIPv6(host) ? 'udp6' : 'udp
 
 /**
  * Creates the UDP listeners. `podFor` chooses a Pod for a new client on a port, or returns undefined if there is none.
+ * With `mayBeAbsent`, this machine need not have their address.
  */
-export function createUdpListeners(podFor: (portNumber: number) => BalancedEndpoint | undefined): Datagrams {
+export function createUdpListeners(
+  podFor: (portNumber: number) => BalancedEndpoint | undefined,
+  mayBeAbsent = false,
+): Datagrams {
   const ports = new Map<number, Port>();
 
   function enter(port: Port, portNumber: number, { address, port: from }: { address: string; port: number }) {
@@ -60,6 +67,9 @@ export function createUdpListeners(podFor: (portNumber: number) => BalancedEndpo
   }
 
   async function open(portNumber: number, host: string): Promise<string | undefined> {
+    const place = mayBeAbsent
+      ? { fd: bindToAbsentAddress('udp', host, portNumber) }
+      : { port: portNumber, address: host };
     const socket = createSocket(typeFor(host));
     const port: Port = { socket, clients: new Map() };
     socket.on('message', (message, from) => {
@@ -70,7 +80,7 @@ export function createUdpListeners(podFor: (portNumber: number) => BalancedEndpo
     });
     return await new Promise((resolve) => {
       socket.once('error', (error) => resolve(error.message));
-      socket.bind(portNumber, host, () => {
+      socket.bind(place, () => {
         socket.removeAllListeners('error');
         // An error about one datagram, such as an unreachable client, does not affect the others.
         socket.on('error', () => undefined);
@@ -94,11 +104,12 @@ export function createUdpListeners(podFor: (portNumber: number) => BalancedEndpo
       for (const portNumber of ports.keys()) if (!wanted.has(portNumber)) shut(portNumber);
       const problems: Record<string, string> = {};
       for (const portNumber of wanted) {
-        const problem = ports.has(portNumber) ? undefined : await open(portNumber, host);
+        const problem = ports.has(portNumber) ? undefined : await open(portNumber, host).catch(errorMessageOf);
         if (problem !== undefined) problems[portNumber] = problem;
       }
       return problems;
     },
+    openPorts: () => [...ports.keys()],
     check() {
       const nowMs = performance.now();
       for (const port of ports.values())

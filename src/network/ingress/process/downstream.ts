@@ -59,6 +59,8 @@ export interface ConnectionOrigin {
   listenPort: number;
   /** The proxy's local address on this connection. */
   localAddress: string;
+  /** Set if `localAddress` is the sites' address. */
+  isAtSiteAddress?: true;
   /** The address of the agent to which the client has connected, if it came through one. */
   agentAddress?: string;
   isSecure: boolean;

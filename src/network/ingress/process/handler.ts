@@ -27,7 +27,7 @@ import {
 } from './downstream.ts';
 import { createPodBalancer, type SkippedEndpoints, type BalancedEndpoint } from './balance.ts';
 import type { ClientQuotas } from './client-quotas.ts';
-import { isAtEntrance } from './access/address-ranges.ts';
+import { isAddressInRanges, isAtEntrance } from './access/address-ranges.ts';
 import { CustomErrorPageExchange } from './error-pages.ts';
 import { createExternalAuthCheck } from './external-login.ts';
 import {
@@ -68,6 +68,8 @@ export interface ProxyRequestHandler {
   handle: HandleProxyRequest;
   routeFor: ProxyForwardContext['routeNow'];
   noteRefusal: NoteRefusal;
+  /** Pods in these ranges get a turn only if no other Pod is left. */
+  setSilentRanges(ranges: readonly string[]): void;
   /** Returns true if a listener on this port forwards bytes without parsing them. */
   mayPassThrough(listenPort: number): boolean;
   /** Chooses a Pod for a client on a UDP port. */
@@ -105,6 +107,9 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
   const { pods, rates, ports, isForIngresses, note, notePassed, compile } = options;
   const copies = createRequestMirror(pods);
   const absences: SkippedEndpoints = new Map();
+  let silentRanges: readonly string[] = [];
+  const isSilent = ({ host }: BalancedEndpoint): boolean =>
+    silentRanges.length > 0 && isAddressInRanges(silentRanges, host);
   const ground: ProxyForwardContext = {
     pods,
     copies,
@@ -234,6 +239,9 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
   return {
     handle,
     routeFor: ground.routeNow,
+    setSilentRanges(ranges) {
+      silentRanges = ranges;
+    },
     noteRefusal({ address }, refusal) {
       const unknown = { request: UNREAD_REQUEST, route: undefined, id: '-', durationMs: 0, memo: {} };
       note({ ...NOT_FORWARDED, ...unknown, ...refusal, address });
@@ -268,7 +276,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
       passthroughPorts = new Set(
         listeners.flatMap(({ protocol, port }) => (protocol === 'tls' || protocol === 'tcp' ? [port] : [])),
       );
-      ground.balancer = createPodBalancer(held, Math.random, absences);
+      ground.balancer = createPodBalancer(held, Math.random, { absences, isSilent });
     },
     check(nowMs) {
       pods.check(nowMs);

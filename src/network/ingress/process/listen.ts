@@ -1,6 +1,8 @@
 /** Opens the proxy's ports: 80 and 443 if possible, otherwise the first free pair of high ports. */
 import type { Server } from 'node:net';
 import { handoverSocketName } from '#src/base/ports/socket-handover.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { bindToAbsentAddress } from '#src/drivers/system/free-bind.ts';
 
 const USUAL = { http: 80, https: 443 };
 /**
@@ -68,4 +70,19 @@ export async function listenOnPort(
       resolve(undefined);
     });
   });
+}
+
+/** Like `listenOnPort`, at an address that this machine need not have. */
+export async function listenAtAbsentAddress(
+  server: Server,
+  host: string,
+  port: number,
+  inherited: InheritedSockets,
+): Promise<string | undefined> {
+  try {
+    inherited.getOrInsertComputed(handoverSocketName(host, port), () => bindToAbsentAddress('tcp', host, port));
+  } catch (error) {
+    return errorMessageOf(error);
+  }
+  return await listenOnPort(server, host, port, inherited);
 }

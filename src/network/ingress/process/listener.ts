@@ -39,6 +39,7 @@ export interface ProxyPortOptions {
   agents: AgentTrust;
   /** Whether a port serves Ingresses. Agents forward only to those. */
   isForIngresses: (listenPort: number) => boolean;
+  siteAddress: () => string | undefined;
   quotas: ClientQuotas;
   noteRefusal: NoteRefusal;
   hasLegacyCiphers: () => boolean;
@@ -136,9 +137,14 @@ export class ProxyPort {
     server.setSecureContext({ ...options, cert: certificatePem, key: keyPem, ...ca });
   }
 
+  #originOf(socket: Socket): ConnectionOrigin {
+    const origin = originOf(socket);
+    return origin.localAddress === this.#options.siteAddress() ? { ...origin, isAtSiteAddress: true } : origin;
+  }
+
   #enter(socket: Socket): void {
     const { agents, isForIngresses, mayPassThrough, asksAnybody, trustFor } = this.#options;
-    const origin = originOf(socket);
+    const origin = this.#originOf(socket);
     if (!this.#admit(socket, origin)) return;
     socket.setKeepAlive(TCP_KEEPALIVE);
     const wanted = {
@@ -227,7 +233,7 @@ export class ProxyPort {
     secure.on('secureConnection', (socket: TLSSocket & { servername?: string | false }) => {
       const port = socket.localPort ?? 0;
       const name = socket.servername;
-      const origin = this.#proxied.get(keyOf(socket)) ?? originOf(socket);
+      const origin = this.#proxied.get(keyOf(socket)) ?? this.#originOf(socket);
       const serverName = typeof name === 'string' && name !== '' ? { serverName: name.toLowerCase() } : {};
       const trust = this.#asked.get(keyOf(socket));
       const client = trust && { client: readClientCertificate(socket, trust) };

@@ -1,9 +1,10 @@
 /**
  * The proxy's listening ports: two for Ingresses, plus those of the Gateway listeners in the routing table, which are
  * opened and closed without interrupting connections. All are open at the node's address, and those for visitors also at
- * the addresses of the setting `ingress.addresses`.
+ * the addresses of the setting `ingress.addresses` and at the sites' address.
  */
 import { closeSync } from 'node:fs';
+import type { SiteAddressPorts } from '#src/base/ports/dataplane.ts';
 import { handoverSocketName } from '#src/base/ports/socket-handover.ts';
 import type { IngressAddressStates } from '#src/network/ingress/messages.ts';
 import { isPooledGatewayPort, type RoutingListener } from '#src/network/ingress/route.ts';
@@ -13,10 +14,12 @@ import { ProxyPort, type ProxyPortOptions } from './listener.ts';
 import {
   type IngressPorts,
   type InheritedSockets,
+  listenAtAbsentAddress,
   listenOnIngressPorts,
   listenOnPort,
   type OpenProxyPort,
 } from './listen.ts';
+import { answersAtSiteAddress } from '#src/network/ingress/class/site-entrance.ts';
 
 export interface ProxyPortSet {
   /**
@@ -52,7 +55,7 @@ export function createProxyPortSet(
      */
     inherited: InheritedSockets;
   },
-): ProxyPortSet {
+): ProxyPortSet & { portsAtSiteAddress(): SiteAddressPorts } {
   const own = {
     http: new ProxyPort({ ...options, isSecure: false }),
     https: new ProxyPort({ ...options, isSecure: true }),
@@ -96,7 +99,7 @@ export function createProxyPortSet(
     const forVisitors = [...byPort].filter(([port]) => !pooled.has(port));
     const listeners = wanted.filter(({ port }) => !pooled.has(port));
     const states: IngressAddressStates = { open: [], problems: {} };
-    for (const address of addresses) {
+    for (const address of [...addresses, options.siteAddress() ?? []].flat()) {
       const failed = address === host ? {} : await openAt(address, forVisitors, listeners);
       if (!(ports.http in failed || ports.https in failed)) states.open.push(address);
       const [first] = Object.entries(failed);
@@ -111,15 +114,25 @@ export function createProxyPortSet(
     tcpPorts: readonly (readonly [port: number, isSecure: boolean])[],
     listeners: readonly RoutingListener[],
   ): Promise<Record<string, string>> {
-    const udp = datagrams.get(address) ?? createUdpListeners(options.podFor);
+    const isOfSites = address === options.siteAddress();
+    const udp = datagrams.get(address) ?? createUdpListeners(options.podFor, isOfSites);
     datagrams.set(address, udp);
-    const here = listeners.filter(({ entrance }) => !entrance || isAddressInRanges(entrance.addresses, address));
+    const here = listeners.filter(
+      ({ entrance }) =>
+        !entrance ||
+        (isOfSites ? answersAtSiteAddress(entrance, address) : isAddressInRanges(entrance.addresses, address)),
+    );
     const failed = await udp.follow(here, address);
     for (const [port, isSecure] of tcpPorts) {
       const name = handoverSocketName(address, port);
       if (others.has(name)) continue;
       const proxyPort = new ProxyPort({ ...options, isSecure });
-      const problem = await listenOnPort(proxyPort.server, address, port, inherited);
+      const problem = await (isOfSites ? listenAtAbsentAddress : listenOnPort)(
+        proxyPort.server,
+        address,
+        port,
+        inherited,
+      );
       if (problem !== undefined) failed[port] = problem;
       else {
         others.set(name, proxyPort);
@@ -155,6 +168,10 @@ export function createProxyPortSet(
       wanted = listeners;
       await change(settle);
     },
+    portsAtSiteAddress: () => ({
+      tcp: [...others.values()].flatMap((one) => (one.host === options.siteAddress() ? one.port : [])),
+      udp: datagrams.get(options.siteAddress() ?? '')?.openPorts() ?? [],
+    }),
     all: () => [own.http, own.https, ...others.values()],
     isForIngresses: (port) => port === ports.http || port === ports.https,
     check(nowMs) {

@@ -61,6 +61,7 @@ export function createIngressProxy(
   let offer: SocketHandoverOffer | undefined;
   const inherited: InheritedSockets = new Map();
   let agents: IngressAgents = { addresses: [] };
+  let silentRanges: readonly string[] = [];
   let ticks = 0;
   let aloneSinceTick: number | undefined;
   let hasEnded = false;
@@ -100,6 +101,7 @@ export function createIngressProxy(
   }
 
   async function reply(query: IngressProxyQuery): Promise<unknown> {
+    if (query.of === 'site-ports') return portSet.portsAtSiteAddress();
     if (query.of === 'visit') return await visitThroughProxy(query.order, { ...serving, ports: portSet.ports });
     if (query.of === 'log')
       return await serving.notes.searchLog(query).catch((error: unknown) => ({ error: errorMessageOf(error) }));
@@ -151,6 +153,7 @@ export function createIngressProxy(
         held: serving.held,
       });
       workerPool.setAgents(agents);
+      workerPool.setSilentRanges(silentRanges);
       for (const port of portSet.all()) workerPool.open(port);
     }
     if (localhost !== undefined) relay = await relayFromLocalhost(localhost, { host, ports: found });
@@ -176,6 +179,11 @@ export function createIngressProxy(
         agents = message;
         serving.agents.use(agents);
         return workerPool?.setAgents(agents);
+      }
+      if (message.type === 'silent') {
+        silentRanges = message.ranges;
+        serving.handler.setSilentRanges(silentRanges);
+        return workerPool?.setSilentRanges(silentRanges);
       }
       const done = last.then(async () => {
         if (message.type === 'listen') {

@@ -73,6 +73,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
   const { send, rates } = options;
   const notes = createIngressRequestRecorder();
   const held = emptyKeyedRoutingTable();
+  let siteAddress: string | undefined;
   let hasLegacyCiphers = false;
   const certificates = createProxyCertificates(() => hasLegacyCiphers);
   const agents = new AgentTrust();
@@ -113,6 +114,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
       isForIngresses: (listenPort) => portSet.isForIngresses(listenPort),
       quotas,
       noteRefusal,
+      siteAddress: () => siteAddress,
       hasLegacyCiphers: () => hasLegacyCiphers,
       certificateFor: (listenPort, name) => certificates.certificateFor(listenPort, isForIngresses(listenPort), name),
       asksAnybody: () => certificates.asksAnybody(),
@@ -221,6 +223,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     },
     heed(settings, mayMoveLog) {
       const { proxyProtocolFrom = [], forwardedFrom = [], connectionsPerClient, legacyCiphers, logFile } = settings;
+      siteAddress = settings.siteAddress;
       spool.configure(settings.spool);
       hasLegacyCiphers = legacyCiphers === true;
       quotas.configure([...proxyProtocolFrom, ...forwardedFrom], connectionsPerClient);

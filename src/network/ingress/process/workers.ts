@@ -31,6 +31,7 @@ export type ToProxyWorker =
   | { type: 'open'; port: number; isSecure: boolean }
   | { type: 'close'; port: number }
   | ({ type: 'agents' } & IngressAgents)
+  | { type: 'silent'; ranges: readonly string[] }
   /** Another proxy has taken over the ports, and the worker is about to be stopped. */
   | { type: 'handedOver' }
   | { type: 'recentAnswers'; id: number; namespace: string }
@@ -53,6 +54,7 @@ export interface ProxyWorkerPool {
   open(proxyPort: OpenProxyPort): void;
   close(port: number): void;
   setAgents(agents: IngressAgents): void;
+  setSilentRanges(ranges: readonly string[]): void;
   hasNews(): boolean;
   /** Collects the recent answers of all workers. A worker that exits meanwhile has none. */
   recentAnswers(namespace: string): Promise<RouteAnswers[]>;
@@ -120,6 +122,7 @@ export function createProxyWorkerPool(options: {
   /** The metrics of workers that have died, retained because counters must never decrease. */
   let past = '';
   let agents: IngressAgents = { addresses: [] };
+  let silentRanges: readonly string[] = [];
   let isNew = false;
   let isOver = false;
 
@@ -175,6 +178,7 @@ export function createProxyWorkerPool(options: {
     workers.add(worker);
     sendTo(worker, { type: 'help', settings, ports });
     sendTo(worker, { type: 'agents', ...agents });
+    sendTo(worker, { type: 'silent', ranges: silentRanges });
     if (last !== undefined) for (const change of [fullRoutingTableChange(held), last]) give(worker, change);
     child.on('message', (message) => take(worker, message as FromProxyWorker));
     onChildProcessExit(child, STDERR_CHARS_MAX, ({ message, status }) => over(worker, message || status));
@@ -219,6 +223,10 @@ export function createProxyWorkerPool(options: {
     setAgents(next) {
       agents = next;
       for (const worker of workers) sendTo(worker, { type: 'agents', ...agents });
+    },
+    setSilentRanges(ranges) {
+      silentRanges = ranges;
+      for (const worker of workers) sendTo(worker, { type: 'silent', ranges });
     },
     hasNews: () => isNew,
     async recentAnswers(namespace) {

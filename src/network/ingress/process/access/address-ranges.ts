@@ -3,6 +3,7 @@ import { BlockList, isIPv6 } from 'node:net';
 import type { IngressEntrance } from '#src/network/ingress/route.ts';
 import type { ConnectionOrigin } from '../downstream.ts';
 import { addCidrsToBlockList } from '../forwarded.ts';
+import { answersAtSiteAddress } from '#src/network/ingress/class/site-entrance.ts';
 
 const lists = new WeakMap<readonly string[], BlockList>();
 
@@ -16,7 +17,9 @@ export function isAddressInRanges(ranges: readonly string[], address: string): b
 }
 
 /** An agent reaches a server at its private address, so for its clients the agent's own address counts. */
-export function isAtEntrance({ addresses, ports }: IngressEntrance, origin: ConnectionOrigin): boolean {
+export function isAtEntrance(entrance: IngressEntrance, origin: ConnectionOrigin): boolean {
+  const { addresses, ports } = entrance;
+  if (origin.isAtSiteAddress === true && !answersAtSiteAddress(entrance, origin.localAddress)) return false;
   if (ports !== undefined && origin.listenPort !== ports.http && origin.listenPort !== ports.https) return false;
   if (addresses === undefined) return true;
   return origin.isClientHidden !== true && isAddressInRanges(addresses, origin.agentAddress ?? origin.localAddress);

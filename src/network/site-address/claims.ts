@@ -1,0 +1,117 @@
+/** What each server publishes on its Node about the sites' address, and which server follows from that as its holder. Pure. */
+import { isNodeUnfitForTraffic } from '#src/api/node-problems.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { chooseHostToAnnounceIp } from '../announcements.ts';
+import { isNodeReadyAndReachable, isNodeSilent, isServerNode } from '../node-facts.ts';
+
+export const SITE_ADDRESS_ANNOTATION = 'kontiki/site-address';
+
+/** The states in which a server cannot take the address, with the reason that users read. */
+export const SITE_ADDRESS_OBSTACLES = {
+  unprivileged: 'it lacks root, or the commands ip and nft',
+  conflict: 'a node has that address as its own',
+  otherSubnet: 'the address is outside its subnets, and it has no network.siteAddressCommand',
+  excluded: 'it has the label node.kubernetes.io/exclude-from-external-load-balancers',
+  firewall: 'its firewall closes port 80 or 443',
+  noProxy: 'its proxy does not answer at ports 80 and 443',
+  noLink: 'it failed to add the address to a network link',
+  commandFailed: 'its network.siteAddressCommand has failed',
+  stopping: 'its node is stopping',
+} as const;
+
+export type SiteAddressObstacle = keyof typeof SITE_ADDRESS_OBSTACLES;
+
+/** A server is `taking` the address until it has announced it, and its command has succeeded. */
+const ABLE_STATES = ['standby', 'taking', 'holding'] as const;
+
+export interface SiteAddressClaim {
+  ip: string;
+  state: (typeof ABLE_STATES)[number] | SiteAddressObstacle;
+  /** One more than the highest of all servers when this one last took the address; 0 if it never has. */
+  epoch: number;
+  /** Whether any server has held the address. Until then sites do not publish it, since external-dns would follow a typing error. */
+  wasHeld: boolean;
+}
+
+export interface SiteAddressServer extends SiteAddressClaim {
+  name: string;
+  node: Node;
+}
+
+/** An agent may write any annotation on its own Node, so only those of servers count. */
+export function siteAddressClaimOf(node: Node): SiteAddressClaim | undefined {
+  const text = node.metadata.annotations?.[SITE_ADDRESS_ANNOTATION];
+  if (text === undefined || !isServerNode(node)) return undefined;
+  try {
+    const { ip, state, epoch, wasHeld } = JSON.parse(text) as SiteAddressClaim;
+    const isState = isAble({ state }) || Object.hasOwn(SITE_ADDRESS_OBSTACLES, state);
+    return isState && isIpv4(ip) && Number.isSafeInteger(epoch) ? { ip, state, epoch, wasHeld } : undefined;
+  } catch {
+    return undefined; // The annotation was corrupted by an edit; the node will write it again.
+  }
+}
+
+/** Groups the servers by their address. There are several only while the setting differs between servers. */
+export function serversBySiteAddress(nodes: readonly Node[]): Map<string, SiteAddressServer[]> {
+  const servers = nodes.flatMap((node) => {
+    const claim = siteAddressClaimOf(node);
+    return claim === undefined ? [] : { ...claim, name: node.metadata.name ?? '', node };
+  });
+  return Map.groupBy(
+    servers.toSorted((a, b) => (a.name < b.name ? -1 : 1)),
+    ({ ip }) => ip,
+  );
+}
+
+/** Returns the addresses that Ingresses and Gateways show. They stay while nobody holds them, so that DNS stays, too. */
+export const publishedSiteAddresses = (nodes: readonly Node[]): string[] =>
+  [...serversBySiteAddress(nodes)].flatMap(([ip, servers]) => (servers.some(({ wasHeld }) => wasHeld) ? ip : []));
+
+const isAble = ({ state }: Pick<SiteAddressClaim, 'state'>): boolean => ABLE_STATES.some((one) => one === state);
+
+export const canTakeSiteAddress = (server: SiteAddressServer): boolean => isAble(server) && !isNodeSilent(server.node);
+
+/**
+ * Returns the server that took the address last, if it still claims it. A machine that was lost comes back with `holding` on
+ * its Node, while the network has long been told of its successor, so no older claim counts. Of two servers that took the
+ * same epoch at once, the first by name wins.
+ */
+export function siteAddressClaimant(servers: readonly SiteAddressServer[]): SiteAddressServer | undefined {
+  const newest = Math.max(...servers.map(({ epoch }) => epoch));
+  return servers.find((one) => one.epoch === newest && one.state !== 'standby' && canTakeSiteAddress(one));
+}
+
+export function siteAddressHolder(servers: readonly SiteAddressServer[]): SiteAddressServer | undefined {
+  const claimant = siteAddressClaimant(servers);
+  return claimant?.state === 'holding' ? claimant : undefined;
+}
+
+/**
+ * Returns the name of the server that should have the address. Every move cuts the visitors' connections, so the address stays
+ * with a healthy claimant. If only servers with a failed command are left, they try in turn.
+ */
+export function chooseSiteAddressServer(servers: readonly SiteAddressServer[]): string | undefined {
+  const able = servers.filter(canTakeSiteAddress);
+  const healthy = able.filter(({ node }) => isNodeReadyAndReachable(node) && !isNodeUnfitForTraffic(node));
+  const best = healthy.length > 0 ? healthy : able;
+  const claimant = siteAddressClaimant(servers);
+  if (claimant !== undefined && best.includes(claimant)) return claimant.name;
+  if (best[0] !== undefined)
+    return chooseHostToAnnounceIp(
+      best[0].ip,
+      best.map(({ name }) => name),
+    );
+  const failed = servers.filter(({ state, node }) => state === 'commandFailed' && !isNodeSilent(node));
+  return failed.toSorted((a, b) => a.epoch - b.epoch)[0]?.name;
+}
+
+/** Says of each server why it does not hold the address. */
+export const explainSiteAddressServers = (servers: readonly SiteAddressServer[]): string =>
+  servers.map((server) => `${server.name}: ${reasonOf(server)}`).join('; ');
+
+function reasonOf({ node, state }: SiteAddressServer): string {
+  if (isNodeSilent(node)) return 'it does not answer';
+  if (state === 'taking') return 'it is taking the address';
+  return state === 'standby' || state === 'holding' ? 'it stands by' : SITE_ADDRESS_OBSTACLES[state];
+}

@@ -1,0 +1,50 @@
+/** Asks this node's proxy twice a second which ports it has open at the sites' address. */
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { SiteAddressPorts } from '#src/base/ports/dataplane.ts';
+import { boundedListCheck, isPortNumber } from '#src/base/shape.ts';
+
+/** Visitors know no other ports, so a proxy that had to choose high ones cannot serve the address. */
+export const SITE_PORTS = [80, 443];
+const POLL_MS = 500;
+const REPLY_MS = 1000;
+/** One late reply proves nothing: after a stall of this process, its timers fire before it reads what has arrived. */
+const LATE_REPLIES_MAX = 2;
+const isPortList = boundedListCheck(isPortNumber, 65_535);
+
+export interface ProxyWatch extends PeriodicLoop {
+  /** Undefined while the proxy is dead, hangs, or lacks one of `SITE_PORTS`. */
+  ports(): SiteAddressPorts | undefined;
+}
+
+export function createProxyWatch(options: {
+  clock: Clock;
+  ask: (timeoutMs: number) => Promise<unknown>;
+  changed: () => void;
+}): ProxyWatch {
+  let ports: SiteAddressPorts | undefined;
+  let lateReplies = 0;
+  async function run(): Promise<number | undefined> {
+    const before = JSON.stringify(ports);
+    try {
+      ports = parsePorts(await options.ask(REPLY_MS));
+      lateReplies = 0;
+    } catch {
+      // The only failure is a timeout.
+      lateReplies += 1;
+      if (lateReplies < LATE_REPLIES_MAX) return 0;
+      ports = undefined;
+    }
+    if (JSON.stringify(ports) !== before) options.changed();
+    return undefined;
+  }
+  return { ...createLoop({ clock: options.clock, pauseMs: POLL_MS, run }), ports: () => ports };
+}
+
+/** The ports go into firewall rules, and the proxy may have been taken over. */
+function parsePorts(reply: unknown): SiteAddressPorts | undefined {
+  const { tcp, udp } = (reply ?? {}) as SiteAddressPorts;
+  return isPortList(tcp) && isPortList(udp) && SITE_PORTS.every((port) => tcp.includes(port))
+    ? { tcp, udp }
+    : undefined;
+}

@@ -1,0 +1,216 @@
+/** Three keepers of the sites' address over one registry, in virtual time. test/e2e/site-address.test.ts has the real network. */
+import test from 'ava';
+import type { Node } from '#src/api/objects/node.ts';
+import { NODES } from '#src/api/resources.ts';
+import { createServerCache } from '#src/client/cache.ts';
+import type { Client } from '#src/client/client.ts';
+import { ingressStatusAddresses } from '#src/network/ingress/announce.ts';
+import { NODE_SUBNETS_ANNOTATION, SERVER_LABEL } from '#src/network/node-facts.ts';
+import { describeSiteAddresses } from '#src/network/site-address/losses.ts';
+import { SiteAddressKeeper, type SiteAddressOptions } from '#src/network/site-address/site-address.ts';
+import { createPrng, createSimRandom } from '#src/sim/random.ts';
+import { apiFixture } from '#test/support/api-fixture.ts';
+import { runFor } from '#test/support/virtual.ts';
+
+const NAMES = ['a', 'b', 'c'];
+
+async function createServers({ ip = '192.0.2.100', hasCommand = true } = {}) {
+  const { admin, clock, log, run, world } = await apiFixture();
+  const cache = createServerCache({ client: admin, clock, log, random: createSimRandom(createPrng(1)) });
+  const list = async (): Promise<Node[]> => (await run(admin.list<Node>(NODES))).items;
+  const setReady = (name: string, status: string) =>
+    run(
+      admin.patch(
+        NODES,
+        name,
+        { type: 'merge', body: { status: { conditions: [{ type: 'Ready', status }] } } },
+        { subresource: 'status' },
+      ),
+    );
+  for (const [at, name] of NAMES.entries()) {
+    const annotations = { [NODE_SUBNETS_ANNOTATION]: `192.0.2.${at + 1}/24` };
+    await run(
+      admin.create(NODES, {
+        apiVersion: 'v1',
+        kind: 'Node',
+        metadata: { name, labels: { [SERVER_LABEL]: '' }, annotations },
+      }),
+    );
+    await setReady(name, 'True');
+  }
+  const servers = NAMES.map((name) => {
+    const machine = {
+      name,
+      hasAddress: false,
+      announcements: 0,
+      commands: 0,
+      renewals: 0,
+      broken: new Set<'api' | 'proxy' | 'link' | 'command'>(),
+      staleCache: undefined as Node[] | undefined,
+    };
+    const use = async <T>(part: 'api' | 'proxy' | 'link' | 'command', work: () => T): Promise<Awaited<T>> => {
+      if (machine.broken.has(part)) throw new Error(`the ${part} of ${name} fails`);
+      return await work();
+    };
+    const live = cache.shared<Node>('nodes');
+    const nodes: SiteAddressOptions['nodes'] = {
+      start: () => live.start(),
+      stop: () => live.stop(),
+      onChange: (listener) => live.onChange(listener),
+      list: () => machine.staleCache ?? live.list(),
+    };
+    const client: Client = {
+      ...admin,
+      list: (...args) => use('api', () => admin.list<never>(...args)),
+      patch: (...args) => use('api', () => admin.patch<never>(...args)),
+    };
+    const keeper = new SiteAddressKeeper({
+      ip,
+      clock,
+      log,
+      nodes,
+      client,
+      nodeName: name,
+      isLeader: () => true,
+      command: hasCommand ? { words: ['/route'], timeoutMs: 1000 } : undefined,
+      askProxy: () => use('proxy', () => ({ tcp: [80, 443], udp: [] })),
+      announcer: {
+        hold: ({ isAttracting }) =>
+          use('link', () => {
+            machine.hasAddress = true;
+            machine.renewals += 1;
+            machine.announcements += Number(isAttracting);
+          }),
+        release: () => Promise.resolve(void (machine.hasAddress = false)),
+        route() {
+          machine.commands += 1;
+          return use('command', () => undefined);
+        },
+      },
+    });
+    keeper.start();
+    return Object.assign(machine, { keeper });
+  });
+  const pass = (seconds: number) => runFor(world, seconds * 1000);
+  await pass(5);
+  const holders = () => servers.filter(({ hasAddress }) => hasAddress);
+  return {
+    servers,
+    holders,
+    pass,
+    list,
+    setReady,
+    run,
+    first: holders()[0]!,
+    problems: () =>
+      log.problems
+        .list()
+        .map(({ cause }) => cause)
+        .join('\n'),
+    status: async () =>
+      describeSiteAddresses(await list(), { hasLeader: true, voters: NAMES, unreachable: [] }).join('\n'),
+  };
+}
+
+test('a holder that is cut off keeps the address silently, and does not take it back on its stale cache', async (t) => {
+  const { first, holders, pass, list, setReady, status } = await createServers();
+  first.staleCache = await list();
+  first.broken.add('api');
+  const { announcements, commands } = first;
+  await setReady(first.name, 'Unknown');
+  await pass(90);
+  t.true(first.hasAddress);
+  t.true(first.renewals > 25);
+  const second = holders().find((one) => one !== first)!;
+  first.broken.clear();
+  await setReady(first.name, 'True');
+  await pass(10);
+  first.staleCache = undefined;
+  await pass(90);
+  t.like(first, { announcements, commands, hasAddress: false });
+  t.regex(await status(), new RegExp(`is on ${second.name}, and moves to . or . if`));
+});
+
+for (const [part, reason] of [
+  ['proxy', 'its proxy does not answer'],
+  ['link', 'it failed to add the address'],
+] as const)
+  test(`the address leaves a server whose ${part} fails, and does not return by itself`, async (t) => {
+    const { first, holders, pass, status } = await createServers();
+    first.broken.add(part);
+    await pass(4);
+    t.regex(await status(), new RegExp(`is on [^${first.name}],.*${first.name}: ${reason}`));
+    first.broken.clear();
+    await pass(60);
+    t.false(first.hasAddress);
+    t.is(holders().length, 1);
+  });
+
+test('a server lets the address of a dead proxy expire, also without a quorum', async (t) => {
+  const { first, pass } = await createServers();
+  first.broken.add('api').add('proxy');
+  await pass(1);
+  const { renewals } = first;
+  await pass(15);
+  t.is(first.renewals, renewals);
+});
+
+test('the address prefers a ready server, but stays if none is ready', async (t) => {
+  const { first, holders, pass, setReady } = await createServers();
+  await setReady(first.name, 'False');
+  await pass(1);
+  t.false(first.hasAddress);
+  for (const name of NAMES) await setReady(name, 'False');
+  await pass(1);
+  t.is(holders().length, 1);
+});
+
+test('a server that stops waits until another holds the address', async (t) => {
+  const { first, run, status } = await createServers();
+  await run(first.keeper.handOver());
+  t.regex(await status(), new RegExp(`is on [^${first.name}],.*its node is stopping`));
+});
+
+test('each server tries a failing command three times, and they go on in turn until one succeeds', async (t) => {
+  const { first, servers, pass, setReady, status, problems } = await createServers();
+  const others = servers.filter((one) => one !== first);
+  for (const one of others) one.broken.add('command');
+  for (const one of others) one.commands = 0;
+  await setReady(first.name, 'Unknown');
+  await pass(25);
+  t.deepEqual(
+    others.map(({ commands }) => commands),
+    [3, 3],
+  );
+  t.regex(problems(), /the command of . fails/);
+  t.regex(await status(), /is held by no server .*siteAddressCommand has failed/);
+  others[1]!.broken.clear();
+  await pass(45);
+  t.regex(await status(), new RegExp(`is on ${others[1]!.name}, and dies with it: no other server can take it`));
+});
+
+test('a failed repetition of the command is a problem until one succeeds, and moves nothing', async (t) => {
+  const { first, holders, pass, problems } = await createServers();
+  first.broken.add('command');
+  await pass(300);
+  t.regex(problems(), /the command of . fails/);
+  t.deepEqual(
+    holders().map(({ name }) => name),
+    [first.name],
+  );
+  first.broken.clear();
+  await pass(65);
+  t.is(problems(), '');
+});
+
+for (const [ip, reason] of [
+  ['198.51.100.1', /outside its subnets/],
+  ['192.0.2.2', /a node has that address as its own/],
+] as const)
+  test(`${ip} cannot be announced, so it is a problem, and no site shows it`, async (t) => {
+    const { holders, pass, list, problems } = await createServers({ ip, hasCommand: false });
+    await pass(15);
+    t.is(holders().length, 0);
+    t.regex(problems(), reason);
+    t.deepEqual(ingressStatusAddresses(await list()), []);
+  });
