@@ -64,6 +64,8 @@ export interface SiteVisit {
   verdict: 'page' | 'answer' | 'guarded' | 'failed' | 'skipped';
   durationMs: number;
   text: string;
+  /** As in `SiteRule`. */
+  deadAddresses?: string[];
 }
 
 export interface DiagnosesResponse {
@@ -94,6 +96,10 @@ export interface SiteRule {
   standing?: 'up' | 'down' | 'unseen' | 'unknown';
   outage?: Pick<SiteOutage, 'seen' | 'downtimeMs' | 'seenBy'>;
   visit?: SiteVisit;
+  /** The sites' address, if the rule is served there. */
+  siteAddress?: string;
+  /** Its addresses that no machine serves. Visits do not pass through an address, so they may work all the same. */
+  deadAddresses?: string[];
 }
 
 export interface SiteCertificate {
@@ -181,6 +187,8 @@ export interface NodeLossEffect {
   node: string;
   pods: number;
   stuckPods: number;
+  /** The addresses of sites that would die with it, and those that would move. Earlier releases do not send them. */
+  addresses?: { dying: string[]; moving: string[] };
   /** The first workloads with a Pod that would not start elsewhere. `hasOthers`: it has a ready Pod on another node. */
   stuck: (IssueObjectName & { why: string; hasOthers: boolean })[];
 }

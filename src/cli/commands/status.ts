@@ -28,7 +28,7 @@ import { withUserInvocation } from '../self.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags } from '../usage.ts';
 import { describeDiagnoses, DIAGNOSES_PATH, fetchDiagnoses, isBeyondClusterLines } from './status-diagnoses.ts';
 import { fetchEvictionStatusLines } from './status-evictions.ts';
-import { fetchTunnelStatusLines } from './status-tunnels.ts';
+import { fetchNetworkStatusLines } from './status-network.ts';
 import { fetchDegradedVolumeLines } from './volume.ts';
 
 export const STATUS_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
@@ -55,6 +55,8 @@ export interface NodeStatusRow {
 export interface ClusterStatus {
   leader: string | null;
   term: number;
+  /** The node names of the voters. */
+  voters: string[];
   /** The reason why the cluster has no leader, with a remedy. */
   outage: string | null;
   /** A description of the failures that the cluster can currently tolerate. */
@@ -109,6 +111,7 @@ export async function fetchClusterStatus(layout: ClusterFileLayout, shape: Clust
   return {
     leader: name,
     term: Math.max(0, ...[...answers.values()].map(({ replica }) => replica.term)),
+    voters: (voice?.replica.voters ?? []).map(nodeNameOfMember),
     outage: name === null ? (voice?.leaderless ?? outageOf(layout, shape, view)) : null,
     survival: view.survival ?? (name === null ? null : survivalFrom(view, name)),
     waiting: leader?.waiting ?? null,
@@ -308,7 +311,7 @@ export async function statusCommand(args: string[]): Promise<number> {
     return await printApplicationStatus(layout, shape, flags.values['json'] === true);
   const status = await fetchClusterStatus(layout, shape);
   const asked = informantOf(status);
-  const [judged, alerts, backups, volumes = [], settings = [], evictions = [], tunnels = []] =
+  const [judged, alerts, backups, volumes = [], settings = [], evictions = []] =
     asked === undefined
       ? []
       : await Promise.all([
@@ -318,8 +321,13 @@ export async function statusCommand(args: string[]): Promise<number> {
           fetchDegradedVolumeLines(layout, shape, asked),
           fetchDuplicateSettingsLines(layout, shape, asked),
           fetchEvictionStatusLines(layout, shape, asked),
-          fetchTunnelStatusLines(layout, shape, asked),
         ]);
+  const { tunnels, sites } = await fetchNetworkStatusLines(layout, shape, {
+    node: asked ?? status.nodes.find(({ commitIndex }) => commitIndex !== null)?.name,
+    hasLeader: status.leader !== null,
+    voters: status.voters,
+    unreachable: status.nodes.flatMap(({ name, role }) => (role === 'unreachable' ? name : [])),
+  });
   if (flags.values['json']) {
     console.log(
       JSON.stringify(
@@ -333,6 +341,7 @@ export async function statusCommand(args: string[]): Promise<number> {
           settings,
           evictions,
           tunnels,
+          sites,
         },
         null,
         2,
@@ -375,6 +384,7 @@ export async function statusCommand(args: string[]): Promise<number> {
         printLine(`${name} is not ready: ${unready.replace(NO_LEADER_MESSAGE, 'it reaches no leader')}`);
     }
     for (const line of [...evictions, ...tunnels]) printLine(line);
+    for (const line of sites) printLine(`sites: ${line}`);
     for (const line of volumes) console.log(line);
     for (const line of summarizeBackups(backups, Date.now())) console.log(line);
     for (const line of settings) console.log(`settings: ${line}`);

@@ -23,6 +23,8 @@ const NODE_EFFECTS = new Set([
 ]);
 /** These alerts only repeat a diagnosis, without its cause and the delay, and they go on after its Pod is deleted. */
 const REPEATING_ALERTS = ['NodeIsNotReady', 'NodeHasProblem', 'ContainerCrashLoops'];
+/** The parts whose failure can close an address to visitors, while visits still work. */
+const ENTRANCE_PARTS = new Set(['site-address', 'ingress-proxy', 'load-balancers', 'firewall']);
 const FROM_REPORTS = /^(?:Answers\d+|RedirectLoop|NotListening|VolumeFull)$/;
 /** Their names mean nothing to a reader, and change with each rollout. */
 const UNNAMED_KINDS = ['Pod', 'ReplicaSet', 'Job'];
@@ -48,7 +50,11 @@ export function findingsOfSurvey(survey: {
     isExplained(labels) ||
     (isUndelivered && labels['alertname'] === 'ReceiverFails' && labels['what'] === 'alerts');
   const lacking = diagnoses.filter(({ state }) => state === 'MissingCopies').length;
-  const causes = diagnoses.map((issue) => ({ issue, finding: findingOfDiagnosis(issue, survey.sites, lacking) }));
+  const hasEntranceProblem = diagnoses.some(({ part = '' }) => ENTRANCE_PARTS.has(part));
+  const causes = diagnoses.map((issue) => ({
+    issue,
+    finding: findingOfDiagnosis(issue, survey.sites, { lacking, hasEntranceProblem }),
+  }));
   const all = [
     // Outages come first, so that they are never among the surplus.
     ...causes.flatMap(({ issue, finding }) =>
@@ -64,7 +70,11 @@ export function findingsOfSurvey(survey: {
 }
 
 /** `lacking` is the number of replicated volumes that lack a copy. */
-function findingOfDiagnosis(issue: ObjectIssue, sites: SurveyedSites, lacking: number): Finding {
+function findingOfDiagnosis(
+  issue: ObjectIssue,
+  sites: SurveyedSites,
+  { lacking, hasEntranceProblem }: { lacking: number; hasEntranceProblem: boolean },
+): Finding {
   const { kind, namespace, name, state, part, reason, reasonWithoutOutput, lines = [], remedy } = issue;
   const isNodeDown = kind === 'Node' && (state === 'Silent' || state === 'NotReady');
   const isDistinct = kind === 'Node' || state === 'Expiring';
@@ -76,7 +86,7 @@ function findingOfDiagnosis(issue: ObjectIssue, sites: SurveyedSites, lacking: n
     });
   const hasOutput = reasonWithoutOutput !== undefined || lines.length > 0;
   const copies = isNodeDown && lacking > 0 ? `. Replicated volumes that lack a copy: ${lacking}` : '';
-  const working = namespace === undefined ? 'All sites still work.' : `The sites of ${namespace} still work.`;
+  const visitors = sites.describeVisitors(namespace, hasEntranceProblem);
   // A drained node that still has Pods of an application takes them with it, as any other does.
   const isPlanned = issue.isPlanned === true && affects.every((one) => ['Node', 'DaemonSet'].includes(one.kind));
   return {
@@ -90,7 +100,7 @@ function findingOfDiagnosis(issue: ObjectIssue, sites: SurveyedSites, lacking: n
         ...(namespace && { namespace }),
         ...(part && { part }),
       },
-      ...(sites.areAllUp(namespace) && { visitors: working }),
+      ...(visitors !== undefined && { visitors: cut(visitors) }),
       summary: `${describeObject(issue)}: ${part === undefined ? issueTitleOf(issue) : `Its part '${part}' keeps failing`}`,
       cause: `${cut(reasonWithoutOutput ?? reason)}${copies}`,
       view: viewOf(issue),

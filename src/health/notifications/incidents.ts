@@ -103,6 +103,7 @@ export interface RuleStanding {
   is: SiteStanding;
   /** The time of the last visit, if it found the site working. */
   visitedMs?: number;
+  hasDeadAddress?: true;
 }
 
 export interface SurveyResult {
@@ -240,7 +241,7 @@ export class IncidentTracker {
     const standing = incident.type === 'outage' ? survey.standingOf?.(incident) : undefined;
     if (nowMs - (standing?.visitedMs ?? nowMs) > FRESH_VISIT_MS) return;
     incident.endedMs = nowMs;
-    if (standing?.is === 'up') incident.isSeenUp = true;
+    if (standing?.is === 'up' && standing.hasDeadAddress !== true) incident.isSeenUp = true;
   }
 
   /** That a finding is missing does not yet show that its incident is over. */
@@ -275,6 +276,10 @@ const withoutDurations = ({ seenMs: _s, absentMs: _a, countedSinceMs: _c, ...inc
 function followCause(incident: Tracked, { type, text }: Finding): void {
   if (type === 'outage' && text.summary !== incident.text.summary)
     incident.text = { ...text, labels: incident.text.labels };
+  // Nor may a reminder say that the sites still work when they no longer do. Once dropped, the sentence stays away.
+  const { visitors, ...rest } = incident.text;
+  if (type !== 'outage' && visitors !== undefined && visitors !== text.visitors)
+    incident.text = { ...rest, ...(text.visitors !== undefined && { visitors: text.visitors }) };
 }
 
 /** Something else is told in its place, so its own time starts again when that is over. */

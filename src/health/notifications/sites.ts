@@ -23,18 +23,35 @@ export class SurveyedSites {
     const found = site && this.#sites.get(issueObjectKeyOf(site));
     if (found === undefined) return undefined;
     if (found.rules === undefined) return { is: 'unknown' };
-    const { standing, visit } = found.rules.find((rule) => keys.includes(outageKeyOf(found.site, rule))) ?? {};
+    const { standing, visit, deadAddresses } =
+      found.rules.find((rule) => keys.includes(outageKeyOf(found.site, rule))) ?? {};
     const isSeeing = visit?.verdict === 'page' || visit?.verdict === 'answer';
-    return standing && { is: standing, ...(isSeeing && { visitedMs: visit.atMs }) };
+    return (
+      standing && {
+        is: standing,
+        ...(isSeeing && { visitedMs: visit.atMs }),
+        ...(deadAddresses && { hasDeadAddress: true }),
+      }
+    );
   }
 
-  /** Whether there are sites, in a namespace or anywhere, and a visit has just found each of them working. */
-  areAllUp(namespace: string | undefined): boolean {
+  /**
+   * Says what visitors of the sites, in a namespace or anywhere, notice of another problem. That the sites work is said only if
+   * a visit has just found each of them working, none of their addresses is dead, and no node has trouble at its entrance.
+   */
+  describeVisitors(namespace: string | undefined, hasEntranceProblem: boolean): string | undefined {
     const sites = [...this.#sites.values()].filter(({ site }) => (namespace ?? site.namespace) === site.namespace);
     const isUp = (rules: readonly SiteRule[]): boolean =>
       rules.some(
         ({ standing, visit }) => standing === 'up' && (visit?.verdict === 'page' || visit?.verdict === 'answer'),
       ) && rules.every(({ standing }) => standing === 'up' || standing === 'unseen');
-    return sites.length > 0 && sites.every(({ rules = [] }) => isUp(rules));
+    const all = sites.flatMap(({ rules = [] }) => rules);
+    const dead = new Set(all.flatMap(({ deadAddresses = [] }) => deadAddresses));
+    if (dead.size > 0) return `Visitors who are sent to ${[...dead].join(' or ')} may get no answer.`;
+    if (hasEntranceProblem || sites.length === 0 || !sites.every(({ rules = [] }) => isUp(rules))) return undefined;
+    // DNS may still point to a machine's own address, so the sentence names the one that it speaks for.
+    const address = all[0]?.siteAddress;
+    const at = address !== undefined && all.every(({ siteAddress }) => siteAddress === address) ? ` at ${address}` : '';
+    return `${namespace === undefined ? 'All sites' : `The sites of ${namespace}`} still work${at}.`;
   }
 }

@@ -12,6 +12,7 @@ import type { NotificationSettings } from '#src/telemetry/notify/services/receiv
 import { soleNodeOf } from './data-protection.ts';
 import type { ExplanationSources } from './finding.ts';
 import { createExplainerObjectReader } from './read-objects.ts';
+import { deadAddressesOfSite } from './site-addresses.ts';
 import { judgeVisits, siteVisitOf } from './site-visits.ts';
 
 const APPLICATIONS_MAX = 50;
@@ -74,13 +75,15 @@ const siteOf = (kind: string, { metadata }: KubeObject, host: string | undefined
 type Site = ApplicationSummary['sites'][number];
 
 /** Adds the last visit, or one that has failed if the nodes disagree. */
-async function withVisit(site: Site, namespace: string, { observe, nowMs }: Sources): Promise<Site> {
+async function withVisit(site: Site, namespace: string, { observe, nowMs, system }: Sources): Promise<Site> {
   const { records = [] } = (await observe?.routes(namespace)) ?? {};
   const visits = judgeVisits(
     records.filter(({ kind, name }) => kind === site.kind && name === site.name),
     () => false,
   );
-  return 'last' in visits ? { ...site, visit: siteVisitOf(visits.last, nowMs) } : site;
+  if (!('last' in visits)) return site;
+  const deadAddresses = system ? await deadAddressesOfSite({ ...site, namespace }, system) : [];
+  return { ...site, visit: { ...siteVisitOf(visits.last, nowMs), ...(deadAddresses.length > 0 && { deadAddresses }) } };
 }
 
 async function dataOf(claim: PersistentVolumeClaim, sources: Sources): Promise<ApplicationSummary['data'][number]> {

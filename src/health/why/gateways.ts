@@ -23,6 +23,7 @@ import { failure, warning } from './problem.ts';
 import { type ExplainedObject, type ExplainerObjectReader } from './read-objects.ts';
 import { endpointNamesOf, explainRouteAnswers, type SiteAnswers } from './route-answers.ts';
 import { explainServedCertificates } from './served-certificates.ts';
+import { entrancesOfGateway, entrancesOfRoute, withSiteAddresses } from './site-addresses.ts';
 import { foreignText, words } from './wording.ts';
 
 /** The explainers for the Gateway API group, keyed by kind. */
@@ -38,13 +39,26 @@ export const GATEWAY_API_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> =
 /** The items of a list do not name their kind. */
 function routeExplainerFor(kind: string): ObjectExplainer {
   return async (route: AnyGatewayRoute, look, _said, sources) => {
-    const finding = (await explainAttachment(route, look)) ?? (await explainBackends(route, kind, { look, sources }));
-    if (finding.site !== undefined || kind !== 'HTTPRoute') return finding;
-    // The cause is known from the objects, but only the visits tell whether the site is down.
-    const answers = await explainRouteAnswers({ kind, object: route, endpoints: undefined }, { look, sources });
-    const observed = finding.problem === undefined && finding.next === undefined ? answers.finding : undefined;
-    return { ...finding, ...observed, ...siteFieldsOf(answers) };
+    const { system = look } = sources;
+    return await withSiteAddresses(
+      await explainRoute(route, kind, { look, sources }),
+      await entrancesOfRoute(route, system),
+      system,
+    );
   };
+}
+
+async function explainRoute(
+  route: AnyGatewayRoute,
+  kind: string,
+  { look, sources }: { look: ExplainerObjectReader; sources: ExplanationSources },
+): Promise<ObjectDiagnosis> {
+  const finding = (await explainAttachment(route, look)) ?? (await explainBackends(route, kind, { look, sources }));
+  if (finding.site !== undefined || kind !== 'HTTPRoute') return finding;
+  // The cause is known from the objects, but only the visits tell whether the site is down.
+  const answers = await explainRouteAnswers({ kind, object: route, endpoints: undefined }, { look, sources });
+  const observed = finding.problem === undefined && finding.next === undefined ? answers.finding : undefined;
+  return { ...finding, ...observed, ...siteFieldsOf(answers) };
 }
 
 const siteFieldsOf = ({ rules, evidence, isOverdue }: SiteAnswers): Omit<ObjectDiagnosis, 'state'> => ({
@@ -92,7 +106,9 @@ async function explainGateway(
   const places = (status?.addresses ?? []).map(({ value }) => value).join(', ');
   if (certificate !== undefined) return certificate;
   const served = `listening at ${places}${note ? `, ${note}` : ''}`;
-  if ((status?.listeners ?? []).some(({ attachedRoutes }) => attachedRoutes > 0)) return { state: served };
+  const { system = look } = sources;
+  if ((status?.listeners ?? []).some(({ attachedRoutes }) => attachedRoutes > 0))
+    return await withSiteAddresses({ state: served }, await entrancesOfGateway(gateway, system), system);
   const kinds = spec.listeners.some(({ protocol }) => protocol === 'TLS') ? 'a route' : 'an HTTPRoute or GRPCRoute';
   return {
     state: `${served}, and answers 404`,

@@ -16,6 +16,7 @@ import { ageMsOf, failure, START_MS, warning, worstFindingOf } from './problem.t
 import { type ExplainedObject, type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
 import { endpointNamesOf, explainRouteAnswers, isRuleInFocus } from './route-answers.ts';
 import { explainServedCertificates } from './served-certificates.ts';
+import { withSiteAddresses } from './site-addresses.ts';
 import { ownText, words } from './wording.ts';
 
 export async function explainIngress(
@@ -90,7 +91,7 @@ export async function explainIngress(
     ...new Map(own.map(({ host, path }) => [`${host} ${path.value}`, { host, path: path.value || '/' }])).values(),
   ];
   const tlsHosts = (ingress.spec?.tls ?? []).flatMap(({ hosts }) => hosts ?? rules.map(({ host }) => host));
-  return {
+  const found: ObjectDiagnosis = {
     ...(finding ?? calm),
     suspects: suspectsBehind(
       finding,
@@ -111,6 +112,11 @@ export async function explainIngress(
       })),
     },
   };
+  return await withSiteAddresses(
+    found,
+    own.slice(0, 1).map(({ handling }) => handling.entrance ?? {}),
+    system,
+  );
 }
 
 const isRefusedByTable = ({ handling, backends }: IngressRoute): boolean =>

@@ -5,13 +5,15 @@ import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import { profileOf } from '#actors/scheduler/profiles.ts';
 import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 import type { SchedulerStorageView } from '#actors/scheduler/volume-needs.ts';
-import { controllerOf, isConditionTrue, type KubeObject } from '#src/api/object.ts';
+import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { isPodActive, isPodReady } from '#src/api/pod-state.ts';
 import { isSharedAmongNodes, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { NodeLossEffect } from '#src/dashboard/answers.ts';
+import { isNodeReadyAndReachable } from '#src/network/node-facts.ts';
+import { addressEffectsOfLoss } from '#src/network/site-address/losses.ts';
 import { soleNodeOf } from './data-protection.ts';
 import { issueObjectKeyOf, issueObjectNameOf } from './diagnosis.ts';
 import type { ExplanationSources } from './finding.ts';
@@ -41,9 +43,8 @@ export async function explainNodeLosses(sources: Sources, voters: readonly strin
     volumes: () => [...volumes.values()],
     storageClass: (name) => classes.get(`/${name}`),
   };
-  const ready = (await look.list<Node>('nodes', '')).filter(({ status }) =>
-    isConditionTrue(status?.conditions, 'Ready'),
-  );
+  const nodes = await look.list<Node>('nodes', '');
+  const ready = nodes.filter(isNodeReadyAndReachable);
   const pods = (await look.list<Pod>('pods', '')).filter(isPodActive);
   const namespaces = await look.list('namespaces', '');
   const effects: NodeLossEffect[] = [];
@@ -71,7 +72,13 @@ export async function explainNodeLosses(sources: Sources, voters: readonly strin
       if (workload !== undefined) stuck.push({ ...workload, why, hasOthers });
     }
     const distinct = [...new Map(stuck.map((one) => [issueObjectKeyOf(one), one])).values()];
-    effects.push({ node: lost, pods: own.length, stuckPods: stuck.length, stuck: distinct.slice(0, STUCK_MAX) });
+    effects.push({
+      node: lost,
+      addresses: addressEffectsOfLoss(nodes, lost, hasMajority),
+      pods: own.length,
+      stuckPods: stuck.length,
+      stuck: distinct.slice(0, STUCK_MAX),
+    });
   }
   return effects;
 }

@@ -9,7 +9,15 @@ const SERVICES = [...NETWORK, 'dns', 'conntrack', 'load-balancers', 'kernel-sett
 /** For each kind, the node components whose problems affect its objects. */
 const PARTS: Readonly<Record<string, readonly string[]>> = {
   Service: SERVICES,
-  Ingress: ['ingress-proxy', 'ingress-routes', 'ingress-certificates', 'pod-network', 'pod-routes', 'firewall'],
+  Ingress: [
+    'ingress-proxy',
+    'ingress-routes',
+    'ingress-certificates',
+    'site-address',
+    'pod-network',
+    'pod-routes',
+    'firewall',
+  ],
   Pod: [
     ...SERVICES,
     'container-runtime',

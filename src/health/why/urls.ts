@@ -13,6 +13,7 @@ import { tryCompileRegexp } from '#src/base/re2.ts';
 import { explainBlockedIngressProxies, type NetworkPolicyFacts } from '#src/network/explain-flow.ts';
 import { type CompiledRoutePattern, createRouteMatcher, type RouteMatchRequest } from '#src/network/ingress/match.ts';
 import { createPortRouter, type PortRouteMatch } from '#src/network/ingress/port-routing.ts';
+import { answersAtSiteAddress } from '#src/network/ingress/class/site-entrance.ts';
 import { isIpInRange } from '#src/network/ingress/announce.ts';
 import type { IngressEntrance, IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
 import type { IngressEntryPoint } from '#src/network/ingress/entry-points.ts';
@@ -71,6 +72,13 @@ export function explainUrlRouting(url: URL, facts: UrlExplanationInputs): UrlRou
   steps.push(`${whoTakes(match, matches)}${isTaken ? '' : `; none listens at port ${port}`}`);
   if (route === undefined)
     return ends(false, why === undefined ? `404: ${nearest(url, matches, facts.table)}` : `400: ${why}`);
+
+  const { siteAddress } = match.ways.find((way) => way.siteAddress) ?? {};
+  if (siteAddress !== undefined && !answersAtSiteAddress(route.handling.entrance ?? {}, siteAddress.ip)) {
+    const limit = `its class is private, and does not answer at the sites' address ${siteAddress.ip}`;
+    if (match.ways.every((way) => way.siteAddress)) return ends(false, `404: ${limit}`);
+    steps.push(limit);
+  } else if (siteAddress?.isHeld === false) return ends(false, `no server holds the sites' address ${siteAddress.ip}`);
 
   const closedOn = [...new Set(match.ways.flatMap((way) => way.closedOn ?? []))];
   const closure = `the firewall of node ${some(closedOn)} closes port ${match.ways[0]?.port}`;
@@ -133,8 +141,12 @@ function portMatchesOf(url: URL, ways: readonly IngressEntryPoint[], table: Rout
   const asked = askedFor(url);
   const tied = (table.listeners ?? []).flatMap(({ entrance }) => entrance ?? []);
   /** The entrances of Gateways that a way leads to. Those of classes are explained as a step of the route. */
-  const reachedBy = ({ at }: IngressEntryPoint): boolean[] =>
-    tied.map(({ addresses }) => addresses.some((range) => isIpInRange(at.replaceAll(/^\[|\]?:\d+$/g, ''), range)));
+  const reachedBy = ({ at, siteAddress }: IngressEntryPoint): boolean[] =>
+    tied.map(({ addresses }) =>
+      siteAddress
+        ? answersAtSiteAddress({ addresses }, siteAddress.ip)
+        : addresses.some((range) => isIpInRange(at.replaceAll(/^\[|\]?:\d+$/g, ''), range)),
+    );
   return [...Map.groupBy(ways, (way) => `${way.listenPort} ${way.of} ${reachedBy(way).join()}`).values()].flatMap(
     (those): PortMatch[] => {
       const [way] = those;

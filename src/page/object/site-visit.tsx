@@ -14,10 +14,14 @@ const BADGES: Readonly<Record<SiteVisit['verdict'], { state: string; tone: Statu
 
 /** With `isShort`, the visit's result is only in the tooltip. */
 export function LastVisit({ visit, isShort = false }: { visit: SiteVisit; isShort?: boolean }): JSX.Element {
-  const { verdict, atMs, text } = visit;
+  const { verdict, atMs, text, deadAddresses } = visit;
+  const badge =
+    deadAddresses === undefined || verdict === 'failed'
+      ? BADGES[verdict]
+      : ({ state: `Down at ${deadAddresses.join(', ')}`, tone: 'bad' } as const);
   return (
     <span title={isShort ? text : undefined}>
-      <StatusBadge {...BADGES[verdict]} />{' '}
+      <StatusBadge {...badge} />{' '}
       <span class="soft">
         {verdict !== 'skipped' && (
           <>

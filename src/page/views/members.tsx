@@ -159,9 +159,20 @@ function Role({ node }: { node: MemberStatus | Silent }): JSX.Element {
   );
 }
 
-/** Says which of a node's Pods would start elsewhere, and names the workloads of the others. */
 function LossEffect({ effect }: { effect: NodeLossEffect | undefined }): JSX.Element | null {
   if (effect === undefined) return null;
+  const { dying = [], moving = [] } = effect.addresses ?? {};
+  return (
+    <>
+      {moving.length > 0 && `The sites' address ${moving.join(', ')} would move to another server. `}
+      {dying.length > 0 && `Visitors would get no answer at ${dying.join(', ')}. `}
+      <PodsLossEffect effect={effect} />
+    </>
+  );
+}
+
+/** Says which of a node's Pods would start elsewhere, and names the workloads of the others. */
+function PodsLossEffect({ effect }: { effect: NodeLossEffect }): JSX.Element {
   const { pods, stuckPods, stuck } = effect;
   if (pods === 0) return <>It has no Pods.</>;
   if (stuckPods === 0) return <>Its {formatCountWithNoun(pods, 'Pod')} would start on the other nodes.</>;

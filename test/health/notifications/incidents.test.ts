@@ -26,3 +26,18 @@ test('an open outage keeps its text while only the details of its cause change',
   const first = outage('CrashLoop', '3 restarts');
   t.deepEqual(textsAfter(first, outage('CrashLoop', '4 restarts')), [first.text]);
 });
+
+test('a reminder no longer says that the sites still work when a survey does not', (t) => {
+  const later: Finding = { ...outage('Silent', 'no heartbeat'), type: 'node' };
+  t.deepEqual(textsAfter({ ...later, text: { ...later.text, visitors: 'All sites still work.' } }, later), [
+    later.text,
+  ]);
+});
+
+test('an outage that ends while an address of its site is dead does not count as working again', (t) => {
+  const tracker = new IncidentTracker();
+  const standingOf = () => ({ is: 'up', hasDeadAddress: true }) as const;
+  for (const findings of [[outage('CrashLoop', 'exited with 1')], [], []])
+    tracker.take({ findings, unknown: [], standingOf, nowMs: 0, elapsedMs: 1, delayMs: 1 });
+  t.like(tracker.incidents(), [{ endedMs: 0, isSeenUp: undefined }]);
+});

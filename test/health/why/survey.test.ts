@@ -8,6 +8,9 @@ import { formatWhyCommandOutput } from '#src/health/why/print.ts';
 import { diagnoseAllObjects } from '#src/health/why/survey.ts';
 import { explainWhyWaiting } from '#src/health/why/why.ts';
 import { type RecordedCluster, sourcesOfRecording } from '#test/support/recorded-cluster.ts';
+import { surveyWithJudge } from '#src/health/notifications/survey.ts';
+import { summarizeApplications } from '#src/health/why/applications.ts';
+import { proxyNode } from '#test/network/site-address/nodes.ts';
 
 const NOW = Date.parse('2026-12-21T10:00:00Z');
 const OLD = '2026-12-21T09:00:00Z';
@@ -496,3 +499,50 @@ test("expired and soon-expiring certificates are shown with the authority's resp
     ],
   );
 });
+
+for (const [title, nodes, told, deadAddresses] of [
+  [
+    "the sites have only the machines' addresses",
+    [proxyNode(1), proxyNode(2, { ready: 'Unknown' })],
+    ['Visitors who are sent to 192.0.2.2 may get no answer.'],
+    ['192.0.2.2'],
+  ],
+  [
+    'it is an agent that served them',
+    [proxyNode(1), proxyNode(2, { ready: 'Unknown', isAgent: true })],
+    ['Visitors who are sent to 192.0.2.2 may get no answer.'],
+    ['192.0.2.2'],
+  ],
+  [
+    "another holds the sites' address",
+    [proxyNode(1, { claim: 'holding' }), proxyNode(2, { claim: 'standby', ready: 'Unknown' })],
+    ['All sites still work at 192.0.2.100.'],
+    undefined,
+  ],
+  [
+    "nobody has taken the sites' address from it",
+    [proxyNode(1, { claim: 'standby' }), proxyNode(2, { claim: 'holding', ready: 'Unknown' })],
+    ['Visitors may get no answer at 192.0.2.100.', 'Visitors who are sent to 192.0.2.100 may get no answer.'],
+    ['192.0.2.100'],
+  ],
+] as const)
+  test(`messages and the overview tell what visitors get when a machine is lost, visits work, and ${title}`, async (t) => {
+    const sources = sourcesOfRecording({
+      nowMs: NOW,
+      objects: { ...site, nodes: [...nodes] },
+      routes: [visitedBy('n1', {})],
+    });
+    const { findings } = await surveyWithJudge({
+      diagnose: async (onSite) => ({
+        diagnoses: await diagnoseAllObjects(sources, { namespace: '', onSite }),
+        unobserved: [],
+      }),
+      alerts: () => Promise.resolve([]),
+    });
+    t.deepEqual(
+      findings.filter(({ isQuiet }) => isQuiet !== true).map(({ text }) => text.visitors),
+      [...told],
+    );
+    const { applications } = await summarizeApplications(sources, undefined);
+    t.deepEqual(applications?.[0]?.sites[0]?.visit?.deadAddresses, deadAddresses && [...deadAddresses]);
+  });

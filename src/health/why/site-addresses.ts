@@ -1,0 +1,107 @@
+/** Judges the addresses of a site. Visits begin inside a proxy, so they cannot see that visitors do not get that far. */
+import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Service } from '#src/api/objects/service.ts';
+import { ALL_ADDRESSES_ENTRANCE, siteAddressesFor } from '#src/network/ingress/announce.ts';
+import { serviceOfGateway } from '#src/network/ingress/gateway/addresses.ts';
+import { sharedGatewayRanges } from '#src/network/ingress/gateway/entrance.ts';
+import {
+  type AnyGatewayRoute,
+  type Gateway,
+  GATEWAY_API_GROUP,
+  GATEWAY_CONTROLLER_NAME,
+} from '#src/network/ingress/gateway/objects.ts';
+import type { IngressEntrance } from '#src/network/ingress/route.ts';
+import { serversBySiteAddress, siteAddressHolder } from '#src/network/site-address/claims.ts';
+import { deadNodeAddressesOf } from '#src/network/site-address/losses.ts';
+import type { ObjectDiagnosis } from './finding.ts';
+import { buildTableForIngress } from './ingress-table.ts';
+import { failure } from './problem.ts';
+import { type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
+import { words } from './wording.ts';
+
+/**
+ * Corrects the diagnosis of a site that answers at `entrances`. Without a holder of the sites' address it is down. The dead
+ * address of a single machine is only noted, since a balancer or DNS may no longer send anybody there.
+ */
+export async function withSiteAddresses(
+  found: ObjectDiagnosis,
+  entrances: readonly IngressEntrance[],
+  system: ExplainerObjectReader,
+): Promise<ObjectDiagnosis> {
+  const { moving, unheld, deadAddresses } = judgeAddresses(await listNodes(system), entrances);
+  const outage = { seen: `may get no answer at ${unheld}`, downtimeMs: 0, seenBy: 'objects' } as const;
+  const rules = found.site?.rules.map((rule) => ({
+    ...rule,
+    ...(moving[0] !== undefined && { siteAddress: moving[0] }),
+    ...(deadAddresses.length > 0 && { deadAddresses }),
+    ...(rule.visit && deadAddresses.length > 0 && { visit: { ...rule.visit, deadAddresses } }),
+    ...(unheld !== undefined && { standing: 'down' as const, outage }),
+  }));
+  const site = found.site && rules && { site: { ...found.site, rules } };
+  if (unheld !== undefined)
+    return {
+      ...site,
+      state: `not served at ${unheld}`,
+      waitsFor: "a server that takes the sites' address",
+      remedy: '`kontiki status` shows what keeps each server from taking it',
+      problem: failure('AddressNotHeld', words`no server holds its address ${unheld}`, { isAgeUnknown: true }),
+    };
+  const note =
+    deadAddresses.length > 0 && found.problem === undefined
+      ? `; the machine of ${deadAddresses.join(', ')} does not answer`
+      : '';
+  return { ...found, ...site, state: found.state + note };
+}
+
+const listNodes = async (system: ExplainerObjectReader): Promise<readonly Node[]> =>
+  (await unlessForbidden(system.list<Node>('nodes', ''))) ?? [];
+
+function judgeAddresses(nodes: readonly Node[], entrances: readonly IngressEntrance[]) {
+  const moving = entrances.flatMap((entrance) => siteAddressesFor(nodes, entrance));
+  const unheld = moving.find((ip) => siteAddressHolder(serversBySiteAddress(nodes).get(ip) ?? []) === undefined);
+  const deadAddresses = [
+    ...new Set([unheld ?? [], ...entrances.map((entrance) => deadNodeAddressesOf(nodes, entrance))].flat()),
+  ];
+  return { moving, unheld, deadAddresses };
+}
+
+/** For views that do not explain a site. Its entrance is looked up only while some address of the cluster is dead. */
+export async function deadAddressesOfSite(
+  { kind, namespace, name }: { kind: string; namespace: string; name: string },
+  system: ExplainerObjectReader,
+): Promise<string[]> {
+  const nodes = await listNodes(system);
+  if (judgeAddresses(nodes, [ALL_ADDRESSES_ENTRANCE]).deadAddresses.length === 0) return [];
+  const type = kind === 'Ingress' ? 'ingresses' : `${kind.toLowerCase()}s.${GATEWAY_API_GROUP}`;
+  const { object } = (await system.find(type, name, namespace)) ?? {};
+  if (object === undefined) return [];
+  if (kind !== 'Ingress')
+    return judgeAddresses(nodes, await entrancesOfRoute(object as AnyGatewayRoute, system)).deadAddresses;
+  const classes = await system.list<IngressClass>('ingressclasses', '');
+  const { table } = await buildTableForIngress(object as Ingress, classes, { look: system, system });
+  const route = table.routes.find(({ from }) => from.namespace === namespace && from.name === name);
+  return judgeAddresses(nodes, [route?.handling.entrance ?? {}]).deadAddresses;
+}
+
+/** Returns nothing for a Gateway with an address of the pool, which belongs to no machine. */
+export async function entrancesOfGateway(gateway: Gateway, system: ExplainerObjectReader): Promise<IngressEntrance[]> {
+  const services = await unlessForbidden(system.list<Service>('services', gateway.metadata.namespace ?? ''));
+  if (serviceOfGateway(gateway, services ?? []) !== undefined) return [];
+  const addresses = sharedGatewayRanges(gateway);
+  return [addresses ? { addresses } : {}];
+}
+
+export async function entrancesOfRoute(
+  { metadata, status }: AnyGatewayRoute,
+  system: ExplainerObjectReader,
+): Promise<IngressEntrance[]> {
+  const entrances: IngressEntrance[] = [];
+  for (const { parentRef, controllerName } of status?.parents ?? []) {
+    if (controllerName !== GATEWAY_CONTROLLER_NAME) continue;
+    const { name, namespace = metadata.namespace ?? '' } = parentRef;
+    const gateway = await unlessForbidden(system.find(`gateways.${GATEWAY_API_GROUP}`, name, namespace));
+    if (gateway) entrances.push(...(await entrancesOfGateway(gateway.object as Gateway, system)));
+  }
+  return entrances;
+}
