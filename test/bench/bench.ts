@@ -46,8 +46,9 @@
  *   npm run bench -- backups [--quick] [--rounds 2] [--period 300] [--scale 680]      pgbench on 10 GB with and without a backup every five minutes;
  *     two hours and 100 GB of disk, or with --quick on 1.5 GB with one every 45 s, in over 10 minutes; needs root (backups.ts)
  *   npm run bench -- backups --only restic [--quick] [--rounds 3]      backups and a restore of 2 GiB compared with restic; 10 minutes, needs root (backup-peers.ts)
- *   npm run bench -- outage [--only reboot,upgrade,engine,crash,busy]      what clients of PostgreSQL and of a site notice of these events;
- *     4 minutes, needs root, dockerd, PostgreSQL and busybox (outage.ts)
+ *   npm run bench -- outage [--only reboot,upgrade,engine,crash,loaded,busy] [--rounds 3]      what clients of PostgreSQL and of a site notice of these events;
+ *     7 minutes, needs root, dockerd, PostgreSQL and busybox (outage.ts)
+ *   npm run bench -- dns-records      what Chromium does when one of a name's addresses is dead; 3 minutes, needs root (dns-records.ts)
  *   npm run bench -- crash-states [--quick]      crash states a minute with Redis, compared with docker run; 4 minutes, needs Docker and redis:7
  *   npm run bench -- node [--quick] [--only starts,restart,idle]      Pods compared with docker run and Swarm, 5 minutes; needs Docker
  *
@@ -83,6 +84,7 @@ import { kubernetesBench } from './kubernetes.ts';
 import { logsBench } from './logs.ts';
 import { neighboursBench } from './neighbours.ts';
 import { nodeBench } from './node.ts';
+import { dnsRecordsBench } from './dns-records.ts';
 import { outageBench } from './outage.ts';
 import { proxyBench } from './proxy.ts';
 import { servicesBench } from './services.ts';
@@ -272,7 +274,11 @@ if (positionals[0] === 'volumes') {
   process.exit();
 }
 if (positionals[0] === 'outage') {
-  await outageBench({ only: values.only.split(',').filter((part) => part !== '') });
+  await outageBench(comparison);
+  process.exit();
+}
+if (positionals[0] === 'dns-records') {
+  await dnsRecordsBench();
   process.exit();
 }
 if (positionals[0] === 'backups' && values.only === 'restic') {

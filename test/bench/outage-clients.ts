@@ -1,6 +1,7 @@
 /**
  * The clients of `npm run bench -- outage`, in a process outside of all machines. One inserts numbered rows into PostgreSQL; two fetch
- * pages, over one kept connection and over a new one each time. None repeats a request, so every failure counts.
+ * pages, over kept connections and over a new one each time. None repeats a request, so every failure counts. Pages are asked for at a
+ * fixed rate, as visitors arrive: a client that waited for each answer would sit out an outage in a single request.
  *
  *   node outage-clients.ts DATABASE_HOST:PORT SITE_HOST      prints `ready` when all work, and on SIGTERM a report as JSON
  */
@@ -19,9 +20,15 @@ export interface ClientsReport {
   /** The number of failed page requests, keyed by reason. */
   failedPages: Record<string, number>;
   slowestPageMs: number;
+  /** The longest time in which no page arrived over a new connection. */
+  siteAwayMs: number;
+  /** The time between the starts of the first and the last request that failed or took more than `SLOW_MS`. */
+  disturbedMs: number;
 }
 
 const PAUSE_MS = 20;
+const PAGE_EVERY_MS = 50;
+const SLOW_MS = 1000;
 const CONNECT_MS = 1000;
 /** The response timeout. A dead machine closes no connection, so the client has to time out. */
 const ANSWER_MS = 5000;
@@ -35,8 +42,11 @@ const report: ClientsReport = {
   pages: 0,
   failedPages: {},
   slowestPageMs: 0,
+  siteAwayMs: 0,
+  disturbedMs: 0,
 };
 let isEnding = false;
+const disturbedAtMs: number[] = [];
 
 /** A session in PostgreSQL's simple query protocol, with a server that trusts its clients. */
 class Session {
@@ -141,18 +151,29 @@ async function fetchPage(agent: Agent): Promise<string | undefined> {
   });
 }
 
-async function fetchPages(agent: Agent, began: () => void): Promise<void> {
+async function fetchPages({ keepAlive }: { keepAlive: boolean }, began: () => void): Promise<void> {
+  const agent = new Agent({ keepAlive });
   while ((await fetchPage(agent)) !== undefined) await sleep(5 * PAUSE_MS);
   began();
-  for (;;) {
-    if (isEnding) return;
+  let servedMs = performance.now();
+  const visit = async (): Promise<void> => {
     const beganMs = performance.now();
     const failure = await fetchPage(agent);
+    const nowMs = performance.now();
     report.pages += 1;
-    report.slowestPageMs = Math.max(report.slowestPageMs, performance.now() - beganMs);
-    if (failure !== undefined) report.failedPages[failure] = (report.failedPages[failure] ?? 0) + 1;
-    await sleep(PAUSE_MS);
+    report.slowestPageMs = Math.max(report.slowestPageMs, nowMs - beganMs);
+    if (!keepAlive) report.siteAwayMs = Math.max(report.siteAwayMs, nowMs - servedMs);
+    if (failure !== undefined || nowMs - beganMs > SLOW_MS) disturbedAtMs.push(beganMs);
+    if (failure === undefined) servedMs = nowMs;
+    else report.failedPages[failure] = (report.failedPages[failure] ?? 0) + 1;
+  };
+  const visits: Promise<void>[] = [];
+  for (;;) {
+    if (isEnding) break;
+    visits.push(visit());
+    await sleep(PAGE_EVERY_MS);
   }
+  await Promise.all(visits);
 }
 
 process.once('SIGTERM', () => (isEnding = true));
@@ -160,8 +181,9 @@ const starts = Array.from({ length: 3 }, () => Promise.withResolvers<void>());
 void Promise.all(starts.map(({ promise }) => promise)).then(() => console.log('ready'));
 await Promise.all([
   writeRows(starts[0]!.resolve),
-  fetchPages(new Agent({ keepAlive: true }), starts[1]!.resolve),
-  fetchPages(new Agent({ keepAlive: false }), starts[2]!.resolve),
+  fetchPages({ keepAlive: true }, starts[1]!.resolve),
+  fetchPages({ keepAlive: false }, starts[2]!.resolve),
 ]);
+if (disturbedAtMs.length > 0) report.disturbedMs = Math.max(...disturbedAtMs) - Math.min(...disturbedAtMs);
 console.log(JSON.stringify(report));
 process.exit(0);

@@ -2,12 +2,13 @@
  * `npm run bench -- outage` measures what clients notice when a database's machine reboots, restarts its node as in an
  * upgrade, loses its Docker engine, or crashes. Three machines in namespaces, each with its own Docker, run with the
  * default timeouts. They host PostgreSQL on a replicated volume, and a site with two Pods, one of them on the
- * database's machine. The clients are in outage-clients.ts.
+ * database's machine. That machine also holds the sites' address, which is the only one that visitors ask. The clients are in
+ * outage-clients.ts.
  */
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -21,6 +22,10 @@ import { row, titles } from './load.ts';
 import type { ClientsReport } from './outage-clients.ts';
 
 const DATABASE_PORT = 30_432;
+const SITE_ADDRESS = '10.99.0.100';
+const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
+/** The goals for the longest outage of the site. */
+const SITE_GOAL_SECONDS = { planned: 1, unplanned: 3 };
 const IMAGE = 'bench/postgres:1';
 const BUSYBOX = findProgram('busybox');
 const POSTGRES_ID = 999;
@@ -35,12 +40,15 @@ interface Event {
   title: string;
   /** The goal for the longest database outage. */
   goalSeconds: number;
-  /** Whether the event is planned, in which case no page request may fail. */
   isPlanned: boolean;
-  /** Set if the machine stays up, so that pages are fetched from it and the database does not move. */
+  /** Set if the machine stays up, so that the database does not move. */
   staysUp?: true;
   /** Set if pgbench runs at full speed before the event, so that PostgreSQL has a log to replay. */
   isBusy?: true;
+  /** Set if two programs for each core compute without a pause during the event. */
+  isLoaded?: true;
+  /** How often it is measured by default, if more than once. */
+  runs?: number;
   happen(machine: Machine): Promise<void>;
 }
 
@@ -81,7 +89,15 @@ const EVENTS: Record<string, Event> = {
       await machine.exec('kill', '-KILL', ...pids);
     },
   },
-  crash: { title: 'the machine crashes', goalSeconds: 15, isPlanned: false, happen: powerOff },
+  crash: { title: 'the machine crashes', goalSeconds: 15, isPlanned: false, runs: 3, happen: powerOff },
+  loaded: {
+    title: 'it crashes while all cores are busy',
+    goalSeconds: 15,
+    isPlanned: false,
+    isLoaded: true,
+    runs: 3,
+    happen: powerOff,
+  },
   busy: { title: 'it crashes under pgbench', goalSeconds: 30, isPlanned: false, isBusy: true, happen: powerOff },
 };
 
@@ -161,9 +177,17 @@ spec:
           readinessProbe: { httpGet: { path: /, port: 8080 }, periodSeconds: 2 }
 `;
 
-export async function outageBench({ only }: { only: readonly string[] }): Promise<void> {
+export async function outageBench({
+  only,
+  rounds,
+}: {
+  only: readonly string[];
+  rounds: number | undefined;
+}): Promise<void> {
   const unknown = only.find((name) => !(name in EVENTS));
   if (unknown !== undefined) throw new Error(`--only is '${unknown}'; it takes ${Object.keys(EVENTS).join(', ')}`);
+  if (rounds !== undefined && !(Number.isInteger(rounds) && rounds > 0))
+    throw new Error(`--rounds is ${rounds}; give a whole number above 0`);
   const missing =
     whyNoMachines() ??
     missingHere() ??
@@ -172,18 +196,38 @@ export async function outageBench({ only }: { only: readonly string[] }): Promis
   const folder = mkdtempSync(join(tmpdir(), 'kt-outage-'));
   writeFileSync(join(folder, 'systemctl'), '#!/bin/sh\necho stopping\n', { mode: 0o755 });
   process.env['PATH'] = `${folder}:${process.env['PATH']}`;
-  const machines = await createMachines({ settings: { times: {} } });
+  const machines = await createMachines({
+    isOneSubnet: true,
+    settings: { times: {}, network: { siteAddress: SITE_ADDRESS } },
+  });
   try {
     await deploy(machines, packImage(folder));
-    titles(['Event', 'Database away', 'Acknowledged writes lost', 'Page requests failed', 'Slowest page', 'Goal']);
+    titles([
+      'Event',
+      'Runs',
+      'Site away',
+      'Pages slow or failing for',
+      'Page requests failed',
+      'Database away',
+      'Acknowledged writes lost',
+      'Slowest page',
+      'Failures',
+      'Goal',
+    ]);
     const events = Object.entries(EVENTS).flatMap(([name, event]) =>
       only.length === 0 || only.includes(name) ? event : [],
     );
+    let lost: Machine | undefined;
     for (const event of events) {
-      const victim = await measure(machines, event);
-      if (event.staysUp === true || event === events.at(-1)) continue;
-      await powerOff(victim);
-      await victim.powerOn();
+      const reports: ClientsReport[] = [];
+      while (reports.length < (rounds ?? event.runs ?? 1)) {
+        if (lost !== undefined) await powerOff(lost);
+        await lost?.powerOn();
+        const { victim, other } = await settle(machines);
+        reports.push(await measure(machines, event, { victim, other }));
+        lost = event.staysUp === true ? undefined : victim;
+      }
+      print(event, reports);
     }
   } catch (error) {
     for (const machine of machines.all) console.error(`${machine.name}:\n${machine.log().slice(-3000)}`);
@@ -196,15 +240,23 @@ export async function outageBench({ only }: { only: readonly string[] }): Promis
   }
 }
 
-/** Measures one event, and returns the machine that it affected. */
-async function measure(machines: Machines, event: Event): Promise<Machine> {
-  const { victim, other } = await settle(machines);
-  const site = event.staysUp === true ? victim : other;
+async function measure(
+  machines: Machines,
+  event: Event,
+  { victim, other }: { victim: Machine; other: Machine },
+): Promise<ClientsReport> {
   const load = event.isBusy && (await startPgbench(machines, other));
   const program = [process.execPath, join(import.meta.dirname, 'outage-clients.ts')];
-  const clients = spawn('nsenter', [`--net=${machines.outside}`, ...program, `${other.ip}:${DATABASE_PORT}`, site.ip], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
+  const clients = spawn(
+    'nsenter',
+    [`--net=${machines.outside}`, ...program, `${other.ip}:${DATABASE_PORT}`, SITE_ADDRESS],
+    {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    },
+  );
+  const spinners = Array.from({ length: event.isLoaded === true ? 2 * availableParallelism() : 0 }, () =>
+    spawn('sh', ['-c', 'while kill -0 $PPID; do :; done'], { stdio: 'ignore' }),
+  );
   const lines = createInterface(clients.stdout);
   const nextLine = async (): Promise<string> =>
     ((await once(lines, 'line', { signal: AbortSignal.timeout(WAIT_MS) })) as [string])[0];
@@ -212,6 +264,8 @@ async function measure(machines: Machines, event: Event): Promise<Machine> {
     await nextLine();
     await sleep(load === undefined ? MARGIN_MS : PGBENCH.seconds * 1000);
     if (load !== undefined && load.exitCode !== null) throw new Error('pgbench has ended before the event');
+    if (!(await holdsSiteAddress(victim)))
+      throw new Error(`the sites' address has left ${victim.name} before the event`);
     await event.happen(victim);
     load?.kill('SIGKILL');
     if (event.staysUp !== true)
@@ -221,13 +275,14 @@ async function measure(machines: Machines, event: Event): Promise<Machine> {
       });
     await sleep(MARGIN_MS);
     clients.kill('SIGTERM');
-    print(event, JSON.parse(await nextLine()) as ClientsReport);
+    return JSON.parse(await nextLine()) as ClientsReport;
   } finally {
-    clients.kill('SIGKILL');
-    load?.kill('SIGKILL');
+    for (const child of [clients, load, ...spinners]) child?.kill('SIGKILL');
   }
-  return victim;
 }
+
+const holdsSiteAddress = async (machine: Machine): Promise<boolean> =>
+  (await machine.exec('ip', 'address')).stdout.includes(`${SITE_ADDRESS}/`);
 
 async function startPgbench(machines: Machines, through: Machine): Promise<ChildProcess> {
   const url = `postgres://postgres@${through.ip}:${DATABASE_PORT}/postgres`;
@@ -244,23 +299,35 @@ async function startPgbench(machines: Machines, through: Machine): Promise<Child
   return spawn('nsenter', load, { stdio: ['ignore', 'ignore', 'inherit'] });
 }
 
-function print({ title, goalSeconds, isPlanned }: Event, report: ClientsReport): void {
-  const reasons = Object.entries(report.failedPages);
-  const failed = reasons.reduce((sum, [, count]) => sum + count, 0);
-  const isMet = report.databaseAwayMs <= goalSeconds * 1000 && report.lostWrites === 0 && !(isPlanned && failed > 0);
+/** A time is that of the worst run, with the best in brackets. Counts are those of all runs together. */
+function print({ title, goalSeconds, isPlanned }: Event, reports: readonly ClientsReport[]): void {
+  type Figure = Exclude<keyof ClientsReport, 'failedPages'>;
+  const secondsOf = (figure: Figure): number[] => reports.map((report) => report[figure] / 1000);
+  const worst = (figure: Figure): number => Math.max(...secondsOf(figure));
+  const time = (figure: Figure): string =>
+    `${worst(figure).toFixed(1)} s${reports.length > 1 ? ` (${Math.min(...secondsOf(figure)).toFixed(1)})` : ''}`;
+  const total = (figure: Figure): number => reports.reduce((sum, report) => sum + report[figure], 0);
+  const failures = reports.flatMap(({ failedPages }) => Object.entries(failedPages));
+  const siteSeconds = SITE_GOAL_SECONDS[isPlanned ? 'planned' : 'unplanned'];
+  const verdict = (isMet: boolean): string => (isMet ? 'PASS' : 'MISSED');
   row([
     title,
-    `${(report.databaseAwayMs / 1000).toFixed(1)} s`,
-    `${report.lostWrites} of ${report.writes}`,
-    `${failed} of ${report.pages}${reasons.map(([why, count]) => `, ${count} ${why}`).join('')}`,
-    `${(report.slowestPageMs / 1000).toFixed(1)} s`,
-    `${goalSeconds} s${isPlanned ? ', no page' : ''}: ${isMet ? 'PASS' : 'MISSED'}`,
+    String(reports.length),
+    time('siteAwayMs'),
+    time('disturbedMs'),
+    `${failures.reduce((sum, [, count]) => sum + count, 0)} of ${total('pages')}`,
+    time('databaseAwayMs'),
+    `${total('lostWrites')} of ${total('writes')}`,
+    time('slowestPageMs'),
+    [...new Set(failures.map(([why]) => why))].join(', ') || 'none',
+    `site ${siteSeconds} s: ${verdict(worst('siteAwayMs') <= siteSeconds)}; ` +
+      `database ${goalSeconds} s: ${verdict(worst('databaseAwayMs') <= goalSeconds && total('lostWrites') === 0)}`,
   ]);
 }
 
 /**
- * Waits until the cluster can survive the loss of any machine, and places one site Pod on the database's machine and
- * one on another.
+ * Waits until the cluster can survive the loss of any machine, and places the sites' address and one site Pod on the
+ * database's machine, and one Pod on another.
  */
 async function settle(machines: Machines): Promise<{ victim: Machine; other: Machine }> {
   const [first] = machines.all as [Machine];
@@ -281,6 +348,13 @@ async function settle(machines: Machines): Promise<{ victim: Machine; other: Mac
     });
   await eventually('both copies are in sync', WAIT_MS, async () =>
     (await machines.kontiki('volume')).stdout.includes('any node may be lost'),
+  );
+  const others = machines.all.flatMap((machine) => (machine === victim ? [] : machine.name));
+  await machines.kubectl('label', 'nodes', ...others, `${EXCLUDED}=`);
+  await eventually(`the sites' address on ${name}`, WAIT_MS, () => holdsSiteAddress(victim));
+  await machines.kubectl('label', 'nodes', ...others, `${EXCLUDED}-`);
+  await eventually('the others stand by', WAIT_MS, async () =>
+    (await machines.kontiki('status')).stdout.includes(`is on ${name}, and moves to ${others.join(' or ')}`),
   );
   return { victim, other };
 }

@@ -20,7 +20,12 @@ import { OWN_CHECKOUT } from './checkouts.ts';
 import { type KeptRun, readKeptRun } from './kept-runs.ts';
 import { formatTable, parseTables, type Table } from './markdown-tables.ts';
 
-export const PAGES_WITH_FIGURES = ['README.md', 'docs/speed.md', 'docs/reference/benchmarks.md'];
+export const PAGES_WITH_FIGURES = [
+  'README.md',
+  'docs/speed.md',
+  'docs/site-address.md',
+  'docs/reference/benchmarks.md',
+];
 const MARK = /<!-- kept run: (\S+) -->/g;
 const BLOCK = /<!-- kept run: (\S+) -->\n\n((?:\|.*\n)+)\nMeasured.*\n/g;
 const HEADLINE = /\*\*[\d.,]+\*\*<!-- (\S+) -->/g;
@@ -29,6 +34,7 @@ const HEADLINES: Record<string, { run: string; row: string; column: string }> = 
   creates: { run: 'requests', row: 'creates a second, 100 clients', column: 'Times as good as Kubernetes' },
   start: { run: 'start', row: 'until the API answers, s', column: 'Times as good as Kubernetes' },
   writer: { run: 'store', row: 'writes a second, 1 client', column: 'Times as good as etcd' },
+  site: { run: 'outage', row: 'the machine crashes', column: 'Site away' },
   crash: { run: 'outage', row: 'the machine crashes', column: 'Database away' },
 };
 

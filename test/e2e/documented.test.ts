@@ -120,7 +120,14 @@ async function firstWeek(t: ExecutionContext, place: Place, a: string): Promise<
   mkdirSync(backups);
   const [, certificate = ''] = /^```sh\n(openssl .*?)^```$/ms.exec(page) ?? [];
   t.is((await lab.exec('bash', '-c', `cd ${clone} && ${certificate}`)).code, 0);
-  const lines = linesOf('docs/first-week.md').filter((line) => !/^kontiki (up --host|join) /.test(line)); // The `kontiki up --host` and `kontiki join` commands are skipped because they were already run.
+  // The cluster exists, so Monday's `up` adds the sites' address to it. That needs a subnet; site-address.test.ts pulls the cable.
+  for (const words of [
+    'link add lan up type veth peer name switch',
+    'link set switch up',
+    'address add 192.0.2.254/24 dev lan',
+  ])
+    t.is((await lab.exec('ip', ...words.split(' '))).code, 0);
+  const lines = linesOf('docs/first-week.md').filter((line) => !line.startsWith('kontiki join '));
   t.true(lines.length > 9);
   for (const line of lines) {
     const kubeconfig = line.includes(' -n shop ') ? join(clone, 'jane.kubeconfig') : place.kubeconfig;

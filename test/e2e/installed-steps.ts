@@ -80,10 +80,24 @@ export const STEPS: Step[] = [
     },
   },
   {
+    title: "Friday: the site answers after the cable of its address's machine is pulled",
+    async run(site, manual) {
+      const [curl = '', status = ''] = manual.commands(WEEK, 'Friday');
+      const held = /192\.0\.2\.100 is on (\w), and moves to \w or \w/;
+      const name = held.exec(await site.until(site.a, status, held))?.[1];
+      const holder = site.machines.all.find((machine) => machine.name === name)!;
+      const other = site.machines.all.find((machine) => machine !== holder)!;
+      holder.setCable('down');
+      await site.until(other, `${curl} --max-time 5`, /^hello from web-/);
+      await site.until(other, status, new RegExp(`is on [^${name}],[^]*do not answer: ${holder.address} `));
+      holder.setCable('up');
+    },
+  },
+  {
     title: 'Friday: a node is stopped, found while it is stopped, and started by its unit',
     async run(site, manual) {
       const { t, b } = site;
-      const [down = '', up = ''] = manual.commands(WEEK, 'Friday');
+      const [down = '', up = ''] = manual.commands(WEEK, 'Stop a node');
       const containers = await containersOf(site, b);
       await site.type(b, down);
       t.regex(
