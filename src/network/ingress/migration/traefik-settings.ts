@@ -1,11 +1,18 @@
 /** Reads the flags and variables of a Traefik. A flag that is in no table here makes its sites unknown. Pure. */
+import { type ControllerAddress, HOST_ADDRESS_NAME, isWebPort } from './controller-addresses.ts';
 import { commaListOf } from './export.ts';
 import type { ControllerFindings, ControllerWorkload } from './controller-workload.ts';
 import type { Scheme } from './old-routes.ts';
 
 export interface TraefikEntryPoint {
+  /** In lower case. */
   name: string;
-  /** The port at which visitors reached it; undefined if they did not. */
+  /** As a router must spell it. */
+  exactName: string;
+  reachedAt: { address: ControllerAddress; port: number }[];
+  /** It listens at one IP address only. */
+  isBoundToAddress: boolean;
+  /** The port at which visitors reached it, 80 or 443 before others; undefined if they did not. */
   publicPort: number | undefined;
   /** What its clients speak. */
   scheme: Scheme;
@@ -18,7 +25,16 @@ export interface TraefikEntryPoint {
   redirect: { isPermanent: boolean } | undefined;
 }
 
+/** The releases that differ in the objects and rules which they accept. */
+export type TraefikRelease = '3' | '2.10 or 2.11' | '2.9 or older';
+
 export interface TraefikSettings extends ControllerFindings {
+  /** Undefined if the tag of its image does not say. */
+  release: TraefikRelease | undefined;
+  /** False if some of its settings may be elsewhere than in the flags and variables that were read. */
+  isRead: boolean;
+  /** Whether a section such as `providers.kubernetescrd` is turned on, by its own flag or by one below it. */
+  isOn(section: string): boolean;
   entryPoints: TraefikEntryPoint[];
   /** Returns the value of a flag, by its name in lower case. */
   flag(name: string): string | undefined;
@@ -62,6 +78,11 @@ export function readTraefikSettings(workload: ControllerWorkload | undefined): T
   }
   if (volumeMounts.some(({ mountPath }) => /^\/etc\/traefik\/?$|\/traefik\.(?:ya?ml|toml)$/.test(mountPath)))
     unknowns.push(`${workload?.title} may have its settings in a file, which was not read`);
+  const isRead = unknowns.length === 0 && !flags.has('configfile');
+  const [, major, minor = '11'] = /traefik:v?(\d+)(?:\.(\d+))?(?:[-.@]|$)/.exec(workload?.container.image ?? '') ?? [];
+  const release = ({ 3: '3', 2: Number(minor) >= 10 ? '2.10 or 2.11' : '2.9 or older' } as const)[Number(major)];
+  if (major !== undefined && release === undefined)
+    unknowns.push(`the ways of Traefik ${major}: only 2 and 3 are known`);
   const others = [...flags.keys()].filter((name) => !KNOWN_FLAGS.test(name));
   if (others.length > 0) unknowns.push(`what these flags of ${workload?.title} do: --${others.join(', --')}`);
 
@@ -69,6 +90,10 @@ export function readTraefikSettings(workload: ControllerWorkload | undefined): T
   const entryPoints = names.map((name) => entryPointOf(name, flags, workload));
   const settings: TraefikSettings = {
     entryPoints,
+    release,
+    isRead,
+    isOn: (section) =>
+      flags.get(section) !== 'false' && flags.keys().some((key) => `${key}.`.startsWith(`${section}.`)),
     flag: (name) => flags.get(name),
     unknowns,
     changes: [],
@@ -85,14 +110,20 @@ function entryPointOf(
 ): TraefikEntryPoint {
   const prefix = `entrypoints.${name}.`;
   const flag = (rest: string): string | undefined => flags.get(prefix + rest);
-  const [, digits, transport] = /:(\d+)(?:\/(tcp|udp))?$/.exec(flag('address') ?? '') ?? [];
-  const port = Number(digits);
-  const exposed = workload?.publicPorts === undefined ? (USUAL_PORTS[port] ?? port) : workload.publicPorts.get(port);
-  const publicPort = transport === 'udp' ? undefined : exposed;
+  const [, ip = '', digits, transport] = /^(.*):(\d+)(?:\/(tcp|udp))?$/.exec(flag('address') ?? '') ?? [];
+  const reachedAt = transport === 'udp' ? [] : addressesLeadingTo(Number(digits), workload);
+  const publicPort = (reachedAt.find(({ port }) => isWebPort(port)) ?? reachedAt[0])?.port;
   const hasTls = flag('http.tls') !== 'false' && [...flags.keys()].some((key) => key.startsWith(`${prefix}http.tls`));
   const isRedirecting = flag('http.redirections.entrypoint.to') !== undefined;
   return {
     name,
+    exactName:
+      workload?.flags
+        .keys()
+        .find((key) => key.toLowerCase().startsWith(prefix))
+        ?.split('.')[1] ?? name,
+    reachedAt,
+    isBoundToAddress: !['', '0.0.0.0', '[::]'].includes(ip),
     publicPort,
     hasTls,
     scheme: hasTls || publicPort === 443 ? 'https' : 'http',
@@ -102,6 +133,27 @@ function entryPointOf(
     certificateResolver: flag('http.tls.certresolver'),
     redirect: isRedirecting ? { isPermanent: flag('http.redirections.entrypoint.permanent') !== 'false' } : undefined,
   };
+}
+
+const HOST: ControllerAddress = {
+  name: HOST_ADDRESS_NAME,
+  seems: 'public',
+  isInCluster: false,
+  ports: [],
+  sourceRanges: [],
+};
+
+function addressesLeadingTo(
+  containerPort: number,
+  workload: ControllerWorkload | undefined,
+): TraefikEntryPoint['reachedAt'] {
+  if (workload === undefined || workload.addresses.length === 0)
+    return [{ address: HOST, port: USUAL_PORTS[containerPort] ?? containerPort }];
+  const found = workload.addresses.flatMap((address) =>
+    address.ports.filter((one) => one.containerPort === containerPort).map(({ port }) => ({ address, port })),
+  );
+  // In the network of its node, a container need not declare a port.
+  return found.length === 0 && workload.isOnHostNetwork ? [{ address: HOST, port: containerPort }] : found;
 }
 
 function addEntryPointFindings({ name, redirect }: TraefikEntryPoint, settings: TraefikSettings): void {
