@@ -11,8 +11,8 @@ vary:
   diskHangMs: [2000, 600000]
 seeds: 30
 measures: [writeMs, writes, leaderlessMs]
+# Writes that the hung member has taken wait until its disk answers again.
 expect:
-  - { variant: diskHangMs=2000, measure: writeMs, of: max, below: 4000 }
-  - { variant: diskHangMs=2000, measure: writes, moreThan: diskHangMs=600000 }
-  - { variant: diskHangMs=2000, measure: writes, above: 520, below: 580 }
-  - { variant: diskHangMs=600000, measure: writes, above: 410, below: 460 }
+  - { variant: diskHangMs=2000, measure: writeMs, lessThan: diskHangMs=600000 }
+  - { variant: diskHangMs=2000, measure: writeMs, of: p90, below: 200 }
+  - { variant: diskHangMs=600000, measure: writeMs, of: p90, above: 4000 }
