@@ -1,8 +1,8 @@
 import test from 'ava';
 import { testFieldsOn } from './fields.ts';
-import { removeFolder } from './play.ts';
+import { lab, removeFolder } from './play.ts';
 
 test.after.always(removeFolder);
-testFieldsOn('exhaustive', () => []);
-testFieldsOn('controller', () => []);
-testFieldsOn('simulator', () => ['--target', 'simulator', '--seeds', '1']);
+testFieldsOn('exhaustive', lab);
+testFieldsOn('controller', lab);
+testFieldsOn('simulator', (...args) => lab(...args, '--target', 'simulator', '--seeds', '1'));

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { namesOfAnyEngine, type StoryEngine, type StoryFieldName, whyEngineRefuses } from '#src/lab/story/engines.ts';
-import { fileWith, invariantsWith, lab, storyOfAllSteps } from './play.ts';
+import { fileWith, invariantsWith, storyOfAllSteps } from './play.ts';
 
 /** Further fields of the story, and what only they make it print. */
 type Probe = [fields: object, printed: RegExp];
@@ -125,9 +125,9 @@ const FAULTS: Record<string, Probe> = {
   ],
 };
 
-export function testFieldsOn(engine: Engine, flags: () => string[]): void {
+export function testFieldsOn(engine: Engine, lab: (...args: string[]) => Promise<{ text: string }>): void {
   const play = (fields: object): Promise<string> =>
-    lab('run', fileWith({ ...STORY, ...(engine === 'controller' && WITH_CONTROLLER), ...fields }), ...flags()).then(
+    lab('run', fileWith({ ...STORY, ...(engine === 'controller' && WITH_CONTROLLER), ...fields })).then(
       ({ text }) => text,
       errorMessageOf,
     );

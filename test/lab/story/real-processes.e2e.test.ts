@@ -1,14 +1,7 @@
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import test from 'ava';
-import { createLab } from '#test/support/lab.ts';
-import { fileWith, folder, invariantsWith, lab, removeFolder, storyOfAllSteps } from './play.ts';
-
-const ports = await createLab({ runtime: 'process', nodes: 3 });
-const data = join(folder, 'cluster');
-const LOCAL = ['--target', 'local', '--seeds', '1', '--data', data, '--port', `${ports.port}`];
-test.after.always(removeFolder);
-test.after.always(() => ports.close());
+import { fileWith, invariantsWith, lab, storyOfAllSteps } from './play.ts';
+import { clusterFolder, labOnProcesses } from './real-processes.ts';
 
 test.serial('a counterexample of the search shows on real processes', async (t) => {
   t.timeout(600_000);
@@ -22,18 +15,17 @@ test.serial('a counterexample of the search shows on real processes', async (t) 
       invariants,
     }),
   );
-  const { code, text } = await lab('replay', found.finding, ...LOCAL);
+  const { code, text } = await labOnProcesses('replay', found.finding);
   t.regex(text, /^✘ .*few: [^]*is created \[2 Pods, 1 ready\][^]*models, not the production code: kubelets/);
   t.is(code, 1);
-  t.false(existsSync(data));
+  t.false(existsSync(clusterFolder));
 });
 
 test.serial('real processes take every step while their leader is killed', async (t) => {
   t.timeout(600_000);
-  const { code, text } = await lab(
+  const { code, text } = await labOnProcesses(
     'run',
     fileWith({ ...storyOfAllSteps('local'), faults: ['leader-change'] }),
-    ...LOCAL,
     '--seed',
     '2',
   );
