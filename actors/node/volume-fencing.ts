@@ -13,14 +13,19 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
 import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { isSharedAmongNodes, REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
+import {
+  isSharedAmongNodes,
+  REPLICATED_VOLUME_DRIVER,
+  volumeClaimNamesOf,
+  hasOnlyClaimsAndOwnVolumes,
+} from '#src/api/volume-binding.ts';
 import { Fault } from '#src/base/fault.ts';
 
 /** Returns true if the Pod's only storage is replicated volumes, each with an in-sync copy on another node. */
 export function isPodMovable(context: ControllerContext, pod: Pod): boolean {
-  const { nodeName, volumes = [] } = pod.spec ?? {};
+  const { nodeName } = pod.spec ?? {};
   const claimed = claimedVolumesOf(context, pod);
-  if (claimed.length === 0 || volumes.some(({ hostPath }) => hostPath !== undefined)) return false;
+  if (claimed.length === 0 || !hasOnlyClaimsAndOwnVolumes(pod)) return false;
   return claimed.every(
     (volume) => volume !== undefined && context.wholeCopies?.(volume)?.some((node) => node !== nodeName) === true,
   );

@@ -146,6 +146,18 @@ export function volumeClaimNamesOf(pod: Pod): string[] {
   return [...new Set(names)];
 }
 
+/** The kinds of volume that belong to one Pod, so that its replacement gets its own and misses nothing that was promised. */
+const POD_OWNED_KINDS = ['emptyDir', 'configMap', 'secret', 'downwardAPI', 'projected', 'image'] as const;
+
+/**
+ * Returns true if each of the Pod's volumes is a claim, which the caller must judge, or belongs to the Pod. Any other kind
+ * may be tied to the node, or may still get writes from its kernel after the Pod has been stopped.
+ */
+export const hasOnlyClaimsAndOwnVolumes = (pod: Pod): boolean =>
+  (pod.spec?.volumes ?? []).every(
+    (volume) => claimNameOf(pod, volume) !== undefined || POD_OWNED_KINDS.some((kind) => volume[kind] !== undefined),
+  );
+
 /** Returns the name of a Pod volume's claim; undefined if the volume is not backed by a claim. */
 export function claimNameOf(pod: Pod, volume: Volume): string | undefined {
   return volume.ephemeral === undefined ? volume.persistentVolumeClaim?.claimName : ephemeralClaimName(pod, volume);

@@ -9,7 +9,7 @@
 import { shortNodeGraceMs } from '#src/api/node-grace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodBeingDeleted } from '#src/api/pod-state.ts';
-import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
+import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf, hasOnlyClaimsAndOwnVolumes } from '#src/api/volume-binding.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { KubeletDependencies } from './parts.ts';
@@ -56,7 +56,7 @@ export function createEngineOutagePodFencer(parts: {
       mounts.length > 0 &&
       mounts.length === volumeClaimNamesOf(pod).length &&
       mounts.every(({ driver }) => driver === REPLICATED_VOLUME_DRIVER) &&
-      (pod.spec?.volumes ?? []).every(({ hostPath }) => hostPath === undefined)
+      hasOnlyClaimsAndOwnVolumes(pod)
     );
   }
 

@@ -10,7 +10,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { isPodActive, isPodReady } from '#src/api/pod-state.ts';
-import { isSharedAmongNodes, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
+import { isSharedAmongNodes, volumeClaimNamesOf, hasOnlyClaimsAndOwnVolumes } from '#src/api/volume-binding.ts';
 import type { NodeLossEffect } from '#src/dashboard/answers.ts';
 import { soleNodeOf } from './data-protection.ts';
 import { issueObjectKeyOf, issueObjectNameOf } from './diagnosis.ts';
@@ -83,7 +83,7 @@ function obstacleOf(
 ): string | undefined {
   const lost = pod.spec?.nodeName;
   let isFenced = false;
-  let isPinned = pod.spec?.volumes?.some(({ hostPath }) => hostPath !== undefined) === true;
+  let isPinned = !hasOnlyClaimsAndOwnVolumes(pod);
   for (const name of volumeClaimNamesOf(pod)) {
     const claim = storage.claim(pod.metadata.namespace ?? '', name);
     // The replacement gets a new ephemeral volume.

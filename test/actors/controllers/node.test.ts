@@ -314,6 +314,29 @@ test('a Pod of an unreachable node leaves the API only after its volume is fence
   ]);
 });
 
+test('only Pods whose other volumes are of harmless kinds leave an unreachable node early', async (t) => {
+  const c = await cluster(['n1', 'n2', 'n3'], undefined, USUAL);
+  c.controllers.start(1);
+  const sources = {
+    config: { configMap: { name: 'settings' } },
+    csi: { csi: { driver: 'smb.example.org' } },
+    empty: { emptyDir: {} },
+    host: { hostPath: { path: '/srv' } },
+    iscsi: { iscsi: { targetPortal: '192.0.2.9', iqn: 'iqn.2001-04.org.example:disk', lun: 0 } },
+    nfs: { nfs: { server: '192.0.2.9', path: '/export' } },
+    secret: { secret: { secretName: 'key' } },
+  };
+  for (const [name, source] of Object.entries(sources)) {
+    const volumes = [await replicatedVolume(c, name), { name: 'other', ...source }];
+    await c.run(c.admin.create(PODS, pod(name, 'n1', { volumes })));
+  }
+  await c.pass(3000);
+  c.silent.add('n1');
+  await c.pass(USUAL.nodeMonitorGraceMs + 5000);
+  const left = (await c.run(c.admin.list<Pod>(PODS))).items.map(({ metadata }) => metadata.name);
+  t.deepEqual(left, ['csi', 'host', 'iscsi', 'nfs']);
+});
+
 test('no node is marked Unknown while the Lease cache is behind, and a dead node is detected once the cache catches up', async (t) => {
   const c = await cluster(['n1', 'n2']);
   c.controllers.start(1);
