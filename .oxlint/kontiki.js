@@ -48,7 +48,7 @@ const MAY_IMPORT = {
   // A core like raft: the simulator plays it.
   'volumes/replication': ['base/*', 'volumes/record.ts'],
   'volumes/process': [
-    'drivers/kill-pods.ts',
+    'drivers/pod-fence',
     'base',
     'volumes',
     'drivers/plugins',

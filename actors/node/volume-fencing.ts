@@ -2,8 +2,8 @@
  * Decides which Pods can leave an unreachable node with their replicated volumes, and fences those volumes.
  *
  * The containers of such a Pod may still run, but operators take a Pod that has left the API for one that has ended. So
- * its volumes must refuse it first. The refusal also makes its node's volume process end the containers
- * (src/volumes/process/orphaned-pods.ts).
+ * its volumes must refuse it first. That ends the Pod's lease, and its machine then stops it
+ * (src/volumes/fencing/pod-lease.ts).
  */
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { callCsiController, chooseCsiDriverNode } from '#actors/controllers/csi/calls.ts';
@@ -52,7 +52,8 @@ export const hasOnlyFenceableClaims = (context: ControllerContext, pod: Pod): bo
 
 /**
  * Takes the Pod's volumes from its node. Resolves when an in-sync copy of each refuses that node, whose writes are
- * acknowledged only if all in-sync copies accept them. Faults: CONTROLLER_CSI, and those of the driver.
+ * acknowledged only if all in-sync copies accept them, and when the Pod's lease has expired.
+ * Faults: CONTROLLER_CSI, and those of the driver.
  */
 export async function fencePodVolumes(context: ControllerContext, pod: Pod): Promise<void> {
   const { informers } = context;
@@ -68,7 +69,8 @@ export async function fencePodVolumes(context: ControllerContext, pod: Pod): Pro
         `cannot fence the volume ${volume.metadata.name} from ${nodeId}: no ready node has an in-sync copy`,
         'later',
       );
-    // The first call changes the volume's record, which an agent may not do. The second makes the copy's node read it.
+    // The first call changes the volume's record, which an agent may not do. The second makes the copy's node read it,
+    // and returns when the Pod must have stopped.
     const server = chooseCsiDriverNode(informers, { driver, ability: 'attach', preferred: holder }) ?? holder;
     const request = { volumeId: handleOf(volume), nodeId };
     for (const node of new Set([server, holder]))

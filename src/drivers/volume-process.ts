@@ -21,6 +21,7 @@ import { fileURLToPath } from 'node:url';
 import { Fault } from '#src/base/fault.ts';
 import type { VolumeProcess } from '#src/base/ports/volume-process.ts';
 import { BUSY_V8_FLAGS } from './companions.ts';
+import { endPodLeases } from './pod-fence/pod-fence.ts';
 import { requestVolumeContent } from './volume-content-stream.ts';
 import { shortenSocketPath } from './plugins/socket-path.ts';
 import { signalUnlessGone } from './system/process-identity.ts';
@@ -174,6 +175,7 @@ export async function stopVolumeProcess(directory: string, graceMs = START_MS): 
     }
     await sleep(POLL_MS);
   }
+  endPodLeases(directory);
 }
 
 /**

@@ -18,6 +18,7 @@ import { createHttp } from '#src/drivers/http/http.ts';
 import { createLogFile } from '#src/drivers/log/log-file.ts';
 import { linkKubeletDirectories } from '#src/drivers/plugins/host-links.ts';
 import { createPlugins } from '#src/drivers/plugins/plugins.ts';
+import { withPodFence } from '#src/drivers/pod-fence/fenced-runtime.ts';
 import { createProber } from '#src/drivers/probes/probes.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { canLimitPods, createPodsCgroup } from '#src/drivers/pods-cgroup/pods-cgroup.ts';
@@ -72,7 +73,7 @@ export async function createHostDrivers(
   const choice = await createDataplane({ log });
   // A machine has one installed node, so the limits have one writer.
   const hasPodsCgroup = config.containers.parentCgroup && isInstalledNode() && hasSystemd() && canLimitPods();
-  const runtime = await chooseRuntime({
+  const engine = await chooseRuntime({
     hasPodsCgroup,
     wanted: config.runtime,
     node: config.name,
@@ -83,6 +84,7 @@ export async function createHostDrivers(
     clock,
     log,
   });
+  const runtime = withPodFence(engine, { directory: data, log });
   const experiment = await experimentOverridesFor(data, { log, clock, node: config.name });
   gitIgnoreDirectory(data);
   const disk = withEncryptedKeyFiles(createDisk(data), createCrypto());

@@ -1,7 +1,7 @@
 /**
- * Abandons deleted Pods while the container engine is down, so that their replicated volumes can move. Their containers
- * cannot be stopped, and may still run. So each Pod is fenced first: it loses its network and its volumes, whose
- * devices then fail all requests. Only then is it removed from the API. Its worker removes the containers when the
+ * Abandons deleted Pods while the container engine is down, so that their replicated volumes can move. The engine
+ * cannot stop their containers. So each Pod is fenced first: it loses its network and its volumes, and the volume
+ * process kills what still runs. Only then is it removed from the API. Its worker removes the containers when the
  * engine is back.
  *
  * The node controller decides whether to delete such Pods (actors/node), since it knows whether they can run elsewhere.
@@ -69,8 +69,7 @@ export function createEngineOutagePodFencer(parts: {
     const uid = uidOf(pod);
     if (!progress.has(uid)) {
       progress.set(uid, 'begun');
-      const message =
-        'The container engine does not answer; the Pod loses its network and volumes without being stopped';
+      const message = 'The container engine does not answer; the Pod loses its network and volumes, and is killed';
       events.record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, { type: 'Warning', reason: 'Fenced', message });
       log.warn('cannot stop a Pod: the container runtime is not responding; detaching its network and volumes', {
         pod: pod.metadata.name,

@@ -5,6 +5,8 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { CSINode } from '#src/api/objects/storage.ts';
 import { CSI_NODES, NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
+import { createSimRuntime } from '#src/sim/runtime.ts';
 import { app } from './bench.ts';
 import { csiLab } from './csi-lab.ts';
 
@@ -243,6 +245,26 @@ test('a container whose volume is unmounted is stopped, and starts only when the
   await l.pass(60_000);
   t.like(await status(), { ready: false, state: { running: undefined } });
   t.true((await l.told()).some((line) => line.includes('VolumeFailed')));
+  l.driver.hangs = () => false;
+  await l.pass(150_000);
+  t.like(await status(), { ready: true, restartCount: 1 });
+  t.is(l.driver.fileSystems.size, 1);
+});
+
+test("a container that mounts nothing restarts only when its Pod's replicated volume is mounted again", async (t) => {
+  const l = await csiLab(t, REPLICATED_VOLUME_DRIVER);
+  await l.addVolume('data');
+  await l.create({ containers: [app()], volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] });
+  await l.pass(12_000);
+  const status = async () => (await l.pod()).status?.containerStatuses?.[0];
+  l.driver.hangs = (method) => method === 'NodeStageVolume';
+  l.driver.fileSystems.clear();
+  await l.pass(10_000);
+  t.like(await status(), { ready: true, restartCount: 0 });
+  const runtime = createSimRuntime(l.host, { clock: l.clock, node: 'n1' });
+  for (const id of [...l.host.containers.keys()]) await l.run(runtime.signalContainer(id, 'SIGKILL'));
+  await l.pass(60_000);
+  t.like(await status(), { ready: false });
   l.driver.hangs = () => false;
   await l.pass(150_000);
   t.like(await status(), { ready: true, restartCount: 1 });

@@ -232,7 +232,7 @@ real('a volume with a snapshot is trimmed in slices, and the next backup frees t
     await until('the report of the file', () => usedMiB() > 40);
     await sh(path, 'rm large && sync -f .');
     let flushes = 0;
-    await trimVolume((await createLinuxVolumeProcessPorts(machine.clock)).kernel, {
+    await trimVolume((await createLinuxVolumeProcessPorts(machine.clock, node!.directory)).kernel, {
       path,
       bytes: 1025 * MB,
       hasSnapshots: () => true,

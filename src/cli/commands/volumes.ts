@@ -17,9 +17,12 @@ import type { VolumesProcess } from '#src/volumes/process/process.ts';
 import { readFlags } from '../usage.ts';
 
 export async function volumeProcessCommand(args: string[]): Promise<number> {
-  // The volume process runs this command with `--home` to start the file server of a shared volume.
+  // The volume process runs this command with `--home` to start the file server of a shared volume, and with
+  // `--watchdog` for the process that stops its Pods if it fails.
   if (args[0] === '--home')
     return await (await import('#src/volumes/shared/linux/home-process.ts')).runFileServerProcess(args.slice(1));
+  if (args[0] === '--watchdog')
+    return await (await import('#src/volumes/process/watchdog.ts')).runPodLeaseWatchdog(createClock(), args[1] ?? '');
   // Node reads this when it first uses its thread pool.
   process.env['UV_THREADPOOL_SIZE'] = String(VOLUME_THREAD_POOL_SIZE);
   const { VolumesProcess } = await import('#src/volumes/process/process.ts');
@@ -47,7 +50,7 @@ export async function volumeProcessCommand(args: string[]): Promise<number> {
     program: programReleaseId(),
     log,
     serveCsi: () => serveCsi(volumes, resolve(directory, 'kubelet')),
-    machine: await createLinuxVolumeProcessPorts(createClock()),
+    machine: await createLinuxVolumeProcessPorts(createClock(), directory),
     answerFor: (agent) => createVolumeContentHandler(volumes, agent),
     gone: () => finished.resolve('gone'),
   });

@@ -52,11 +52,18 @@ export interface ProcessRuntimeFiles {
   remove: (path: string) => void;
 }
 
+/** Creates the runtime's folders, and returns its paths. */
 export function processRuntimeFiles(directory: string): ProcessRuntimeFiles {
+  const files = processRuntimePaths(directory);
+  for (const path of [files.sandboxes, files.containers, files.volumes])
+    mkdirSync(path, { recursive: true, mode: 0o711 });
+  return files;
+}
+
+export function processRuntimePaths(directory: string): ProcessRuntimeFiles {
   const [sandboxes, containers, volumes] = ['sandboxes', 'containers', 'volumes'].map((name) =>
     join(directory, name),
   ) as [string, string, string];
-  for (const path of [sandboxes, containers, volumes]) mkdirSync(path, { recursive: true, mode: 0o711 });
   return {
     sandboxes,
     containers,

@@ -45,6 +45,7 @@ export interface CsiVolumes {
    * files into a folder and mount nothing.
    */
   isWatched(hostPath: string): boolean;
+  isReplicated(hostPath: string): boolean;
   /** The identity of the file system that is mounted at the path now; undefined if there is none. */
   mountedAt(hostPath: string): string | undefined;
   /** The identity of the file system that was mounted at the path when a container last started. */
@@ -200,6 +201,7 @@ export function createCsiVolumes(options: {
         return hostPath;
       }),
     isWatched: (hostPath) => published.has(hostPath) && isWatched(published.get(hostPath)!),
+    isReplicated: (hostPath) => published.get(hostPath)?.driver === REPLICATED_VOLUME_DRIVER,
     mountedAt: (hostPath) => (published.has(hostPath) ? fileSystemOf(published.get(hostPath)!) : undefined),
     notedAt: (hostPath) => published.get(hostPath)?.fileSystem,
     confirm,

@@ -66,16 +66,16 @@ export class PodVolumeMountWatch {
     this.#unknown.delete(tracked);
     const failed = this.#failedVolume(tracked);
     if (failed !== undefined) this.#report(tracked, `${failed}; the container starts when it is mounted again`);
-    const missing = this.#volumesOf(tracked).filter(([, path]) => csi.mountedAt(path) === undefined);
+    const missing = this.#volumesNeededBy(tracked).filter(([, path]) => csi.mountedAt(path) === undefined);
     if (missing.length > 0 || this.#sandbox.lacksVolumes) await this.#sandbox.mountAgain(missing.map(([name]) => name));
     const found = new Map<string, string>();
-    for (const [name, path] of this.#volumesOf(tracked))
+    for (const [name, path] of this.#volumesNeededBy(tracked))
       try {
         found.set(name, await csi.confirm(path));
       } catch (error) {
         throw new Fault('KUBELET_VOLUME', `volume "${name}" cannot be used: ${errorMessageOf(error)}`, 'later', error);
       }
-    this.#watch(tracked, found);
+    this.#watch(tracked, new Map(this.#volumesOf(tracked).map(([name]) => [name, found.get(name)])));
   }
 
   /** Restarts the container if one of its volumes is not the file system that it started with. */
@@ -121,6 +121,16 @@ export class PodVolumeMountWatch {
   #volumesOf({ spec }: TrackedContainer): [name: string, path: string][] {
     const used = new Set([...(spec.volumeMounts ?? []), ...(spec.volumeDevices ?? [])].map(({ name }) => name));
     return [...this.#sandbox.volumes].filter(([name, path]) => used.has(name) && this.#kubelet.csi?.isWatched(path));
+  }
+
+  /**
+   * Adds the Pod's other replicated volumes. All containers run under their leases (src/volumes/fencing/pod-lease.ts), and
+   * nothing else would mount a volume again that only a finished container has used.
+   */
+  #volumesNeededBy(tracked: TrackedContainer): [name: string, path: string][] {
+    const { csi } = this.#kubelet;
+    const replicated = [...this.#sandbox.volumes].filter(([, path]) => csi?.isWatched(path) && csi.isReplicated(path));
+    return [...new Map([...this.#volumesOf(tracked), ...replicated])];
   }
 
   #watch(tracked: TrackedContainer, fileSystems: FileSystems): void {

@@ -71,7 +71,6 @@ export class VolumeControlSocket {
   readonly #machine: Pick<VolumeProcessPorts, 'clock' | 'network'>;
   #stopListening: (() => void) | undefined;
   #socket: VolumeConnection | undefined;
-  #heardMs = 0;
   readonly #pending: PendingCalls;
 
   constructor(machine: Pick<VolumeProcessPorts, 'clock' | 'network'>, take: (message: VolumeControlMessage) => void) {
@@ -85,11 +84,6 @@ export class VolumeControlSocket {
 
   get isConnected(): boolean {
     return this.#socket !== undefined;
-  }
-
-  /** The time since the node's last message, or Infinity while it is not connected. */
-  get silentMs(): number {
-    return this.isConnected ? this.#machine.clock.monotonicMs() - this.#heardMs : Infinity;
   }
 
   async listen(path: string): Promise<void> {
@@ -126,7 +120,6 @@ export class VolumeControlSocket {
     this.#socket?.close();
     this.#failPending();
     this.#socket = socket;
-    this.#heardMs = this.#machine.clock.monotonicMs();
     let text = '';
     const decoder = new TextDecoder();
     socket.onClose(() => {
@@ -135,7 +128,6 @@ export class VolumeControlSocket {
       this.#failPending();
     });
     socket.onData((chunk) => {
-      this.#heardMs = this.#machine.clock.monotonicMs();
       text += decoder.decode(chunk, { stream: true });
       const lines = text.split('\n');
       text = lines.pop()!;

@@ -262,8 +262,7 @@ export const createCsiCallHandlers = (volumes: VolumesProcess, filling: Filling 
       return {};
     },
     async ControllerUnpublishVolume({ volumeId, nodeId }) {
-      // Once the node is removed as the writer, the volume's copies reject its writes even if it is still running.
-      await volumes.records.release(volumeId, nodeId);
+      await volumes.takeFrom(volumeId, nodeId);
       return {};
     },
     async ControllerExpandVolume({ volumeId, capacityRange }) {

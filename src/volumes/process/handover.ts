@@ -31,6 +31,11 @@ export interface InheritedVolume {
   files?: InheritedSharedVolume;
 }
 
+/** The message by which a successor reports that it is ready. Earlier releases send a string, and accept anything. */
+export interface SuccessorAbilities {
+  renewsPodLeases?: boolean;
+}
+
 /**
  * Starts a successor and hands the volumes to it. `letGo` is called when the successor is ready. Resolves when this
  * process can exit. Faults: VOLUME_SUCCESSOR, with nothing changed.
@@ -38,7 +43,7 @@ export interface InheritedVolume {
 export async function handOverVolumes(
   program: readonly string[],
   directory: string,
-  volumes: { held(): InheritedVolume[]; letGo(): Promise<void> },
+  volumes: { held(): InheritedVolume[]; letGo(successor: SuccessorAbilities): Promise<void> },
 ): Promise<void> {
   const held = volumes.held();
   const [path = '', ...args] = program;
@@ -53,8 +58,8 @@ export async function handOverVolumes(
   child.on('exit', (code, signal) => fail(`it ended with ${signal ?? code}`));
   const late = setTimeout(() => fail(`it was not ready within ${READY_MS / 1000} s`), READY_MS);
   try {
-    await Promise.race([once(child, 'message'), failed.promise]);
-    await volumes.letGo();
+    const [ready] = await Promise.race([once(child, 'message'), failed.promise]);
+    await volumes.letGo(ready as SuccessorAbilities);
   } catch (error) {
     child.kill('SIGKILL');
     throw error;
@@ -74,7 +79,7 @@ export async function inheritVolumes(): Promise<InheritedVolume[] | undefined> {
   // Exit if the predecessor cancels the handover and keeps the volumes.
   const leave = (): never => process.exit(1);
   process.once('disconnect', leave);
-  process.send?.('ready');
+  process.send?.({ renewsPodLeases: true } satisfies SuccessorAbilities);
   const [inherited] = (await once(process, 'message')) as [InheritedVolume[]];
   process.off('disconnect', leave);
   if (process.connected) process.disconnect?.();

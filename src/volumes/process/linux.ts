@@ -2,6 +2,7 @@
 import { closeSync } from 'node:fs';
 import loadXxhash from 'xxhash-wasm';
 import type { Clock } from '#src/base/ports/clock.ts';
+import { createPodFencePort } from '#src/drivers/pod-fence/pod-fence.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
 import { createSharedVolumePorts } from '#src/volumes/shared/linux/machine.ts';
@@ -21,7 +22,7 @@ export async function createLinuxVolumeStoragePorts(clock: Clock): Promise<Volum
   return { clock, disk: volumeDisk, hashBlock: (block) => hasher.h64Raw(block) };
 }
 
-export async function createLinuxVolumeProcessPorts(clock: Clock): Promise<VolumeProcessPorts> {
+export async function createLinuxVolumeProcessPorts(clock: Clock, directory: string): Promise<VolumeProcessPorts> {
   return {
     ...(await createLinuxVolumeStoragePorts(clock)),
     network: createVolumeNetwork(VOLUME_LINK_PROTOCOL),
@@ -39,8 +40,7 @@ export async function createLinuxVolumeProcessPorts(clock: Clock): Promise<Volum
     },
     pid: process.pid,
     handOver: handOverVolumes,
-    // The runtime drivers are large and rarely needed here.
-    killPods: async (paths, of) => await (await import('#src/drivers/kill-pods.ts')).killPodsWithVolumeAt(paths, of),
+    pods: createPodFencePort(directory),
     createShares: (folder, host) => new SharedVolumeManager(folder, host, createSharedVolumePorts()),
   };
 }

@@ -115,6 +115,10 @@ export class LocalVolumeCopy {
     return new LocalVolumeCopy(clock, { files, snapshots, damage, progress }, options);
   }
 
+  leaseEndMsOf(node: string): number {
+    return this.#copy.leaseEndMsOf(node);
+  }
+
   get head(): VolumeCopyHeader {
     return this.#copy.head;
   }

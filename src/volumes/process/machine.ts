@@ -4,9 +4,9 @@
  * The Linux implementation is in linux.ts.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
+import type { PodFencePort } from '#src/base/ports/pod-fence.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { VolumeNetwork } from '#src/base/ports/volume-network.ts';
-import type { killPodsWithVolumeAt } from '#src/drivers/kill-pods.ts';
 import type { SharedVolumesHost } from '#src/volumes/shared/ports.ts';
 import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import type * as device from './device.ts';
@@ -27,7 +27,7 @@ export interface VolumeProcessPorts extends VolumeStoragePorts {
   kernel: VolumeKernel;
   pid: number;
   handOver: typeof handOverVolumes;
-  killPods: typeof killPodsWithVolumeAt;
+  pods: PodFencePort;
   /** Creates the manager of shared volumes, which have their own FUSE mounts and processes. */
   createShares(folder: string, host: SharedVolumesHost): SharedVolumes;
 }

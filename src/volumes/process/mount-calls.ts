@@ -1,6 +1,7 @@
 /** The kubelet's calls that mount and grow volumes. Each goes to the shared volumes, or to those that this node writes. */
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
+import type { PodFence } from '#src/volumes/fencing/pod-fence.ts';
 import type { SharedVolumes } from './machine.ts';
 import type { StagedVolume } from './mounts.ts';
 import type { VolumeProcessServices } from './services.ts';
@@ -11,6 +12,7 @@ export interface VolumeMountCallsHost extends Pick<VolumeProcessServices, 'clock
   staging: VolumeStaging;
   devices: Pick<VolumeDevices, 'grow'>;
   shares: SharedVolumes;
+  fence: Pick<PodFence, 'killPodAt'>;
 }
 
 export class VolumeMountCalls {
@@ -35,6 +37,7 @@ export class VolumeMountCalls {
   }
 
   async unpublish(id: string, path: string): Promise<void> {
+    this.#host.fence.killPodAt(path);
     if (this.#host.shares.has(id)) {
       await this.#host.calls.run(`${id}/files`, () => this.#host.shares.unpublish(id, path));
     } else await this.#host.staging.unpublish(id, path);

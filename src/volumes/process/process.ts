@@ -3,7 +3,7 @@
  * This file puts its parts together, starts and stops them, and passes them what the node sends.
  * Read next: control.ts and record-cache.ts (the link to the node), csi.ts and mount-calls.ts (the kubelet's calls),
  * writers.ts (volumes that are written here), own-copies.ts (the copies on this disk), links.ts (to other nodes),
- * content.ts (snapshots, and filling volumes), succession.ts (upgrades).
+ * content.ts (snapshots, and filling volumes), succession.ts (upgrades), ../fencing/pod-lease.ts (stopping Pods).
  * Imports: base, the protocol in ../replication, the schema of CSI. It is a separate program. Time, files, sockets and
  * mounts come through machine.ts.
  *
@@ -17,6 +17,8 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { PodFence } from '#src/volumes/fencing/pod-fence.ts';
+import { podsStoppedByMs } from '#src/volumes/fencing/pod-lease.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { isVolumeFromBeforeRestore } from '#src/volumes/records/lineage.ts';
 import { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
@@ -33,7 +35,6 @@ import { FILES_LINK, VolumeLinks } from './links.ts';
 import type { LocalVolumeCopy } from './local-copy.ts';
 import type { SharedVolumes, VolumeProcessPorts } from './machine.ts';
 import { VolumeMountCalls } from './mount-calls.ts';
-import { OrphanedPods } from './orphaned-pods.ts';
 import { NodeVolumeCopies, type NodeVolumeCopiesEvents } from './own-copies.ts';
 import { PodMountPaths } from './pod-paths.ts';
 import { VolumeRecordCache } from './record-cache.ts';
@@ -74,7 +75,7 @@ const STOP_MS = 4000;
 const GUESTS_MS = 2000;
 
 /** Until the first records arrive, the process touches no copy, and the volumes that it has inherited wait. */
-type Phase = { name: 'awaiting records'; inherited: readonly InheritedVolume[] } | { name: 'running' };
+type Phase = 'awaiting records' | 'running';
 
 export class VolumesProcess {
   readonly clock: Clock;
@@ -96,13 +97,15 @@ export class VolumesProcess {
   readonly #devices: VolumeDevices;
   readonly #staging: VolumeStaging;
   readonly #upkeep: VolumeUpkeep;
-  readonly #orphans: OrphanedPods;
+  readonly #fence: PodFence;
   readonly #idleRepair: IdleVolumeRepair;
   readonly #snapshotRepair: VolumeSnapshotRepair;
   readonly #shares: SharedVolumes;
   readonly #growth: SharedVolumeGrower;
   readonly #succession: VolumeSuccession;
-  #phase: Phase = { name: 'awaiting records', inherited: [] };
+  #phase: Phase = 'awaiting records';
+  /** The volumes of the previous process, until they have their new writers. */
+  #inherited: readonly InheritedVolume[] = [];
   /** Resolves when the volumes of the previous process are served again. */
   readonly #resumed = Promise.withResolvers<void>();
 
@@ -147,28 +150,29 @@ export class VolumesProcess {
       machine,
       routeVolumeLinkEvents({ ...services, copies, shares, writerOf, answererFor: answerFor }),
     );
+    const fence = (this.#fence = this.#createFence());
     const writers: VolumeWriters = new VolumeWriters({
       ...services,
       copies,
       links,
+      fence,
       wantLinks: () => this.#wantLinks(),
       failed: (volume, reason) => devices.unmountFailed(volume, reason),
       changed: () => this.#reporter.changed(),
       busy: () => this.#reporter.busy(),
     });
-    const failed = (id: string): void => this.#orphans.volumeFailed(id);
     const { diverted } = this;
-    const devices: VolumeDevices = new VolumeDevices(writers, { ...services, podPaths, shares, failed, diverted });
+    const devices: VolumeDevices = new VolumeDevices(writers, { ...services, podPaths, shares, diverted });
     this.records = records;
     this.#shares = shares;
     this.#copies = copies;
     this.#links = links;
     this.#writers = writers;
     this.#devices = devices;
-    this.#staging = new VolumeStaging({ ...services, writers, devices, podPaths, shares });
+    this.#staging = new VolumeStaging({ ...services, writers, devices, podPaths, shares, fence });
     this.faults = new VolumeDeviceFaults({ ...services, writers, devices });
     this.#upkeep = new VolumeUpkeep({ ...services, writers, devices });
-    this.mountCalls = new VolumeMountCalls({ ...services, staging: this.#staging, devices, shares });
+    this.mountCalls = new VolumeMountCalls({ ...services, staging: this.#staging, devices, shares, fence });
     this.#growth = new SharedVolumeGrower({
       clock,
       log,
@@ -194,22 +198,30 @@ export class VolumesProcess {
       problems,
       changed: () => this.#reporter.busy(),
     });
-    this.#orphans = new OrphanedPods(clock, {
-      nodeSilentMs: () => this.#control.silentMs,
-      deadPathsOf: (id) =>
-        writers.isWriting(id) ? [] : (devices.mounts.of(id)?.published.map(({ path }) => path) ?? []),
-      killPods: (paths) => machine.killPods(paths, { node: this.#node, directory }),
-      log,
-    });
     this.#succession = new VolumeSuccession({
       ...services,
       handOver: (...args) => machine.handOver(...args),
       writers,
       copies,
       shares,
+      fence,
       resumed: this.#resumed.promise,
       closeRest: () => this.#closeForSuccessor(),
       gone,
+    });
+  }
+
+  #createFence(): PodFence {
+    return new PodFence({
+      clock: this.clock,
+      pods: this.#machine.pods,
+      problems: this.#problems,
+      mounts: () => this.#devices.mounts.all,
+      leaseStateOf: (id) =>
+        this.#writers.served.get(id)?.volume.leaseState ?? {
+          name: this.#inherited.some((one) => one.id === id) ? 'starting' : 'failed',
+        },
+      warn: (message) => this.#warn(message),
     });
   }
 
@@ -253,7 +265,7 @@ export class VolumesProcess {
       newest: (id) => this.records.ask({ record: id }),
       cluster: () => this.records.cluster,
       incarnation: () => this.#incarnation,
-      isKnowing: () => this.#control.isConnected && this.#phase.name === 'running',
+      isKnowing: () => this.#control.isConnected && this.#phase === 'running',
       opened: (id) => {
         this.#writers.served.get(id)?.volume.linked(this.#node);
         this.#snapshotRepair.wake();
@@ -280,13 +292,14 @@ export class VolumesProcess {
     await disk.makeFolder(this.#folder);
     await disk.syncFolder(dirname(this.#folder));
     await this.#devices.open();
+    this.#inherited = inherited ?? [];
+    this.#fence.start();
     await this.#shares.open();
     if (inherited === undefined) {
       await this.#staging.sealAll();
       await this.#shares.sealAll();
       await kernel.cleanUp(join(this.#folder, 'files'));
     }
-    this.#phase = { name: 'awaiting records', inherited: inherited ?? [] };
     const pieces = join(this.#folder, 'pieces.sock');
     this.#closeContentSocket = await network.answerLocally(pieces, () => this.#answerFor(undefined));
     await this.#control.listen(join(this.#folder, 'control.sock'));
@@ -297,9 +310,9 @@ export class VolumesProcess {
 
   /** Unmounts everything but keeps the list of mounts, so that the next process mounts them again. */
   async stop(): Promise<void> {
-    this.#orphans.stop();
     this.#stopBackgroundWork();
     await this.#endCsi();
+    this.#fence.killAllAndStop();
     const ended = this.#endVolumes().catch((error: unknown) =>
       this.#log(`failed to shut down the replicated volumes of this node: ${errorMessageOf(error)}`),
     );
@@ -355,6 +368,18 @@ export class VolumesProcess {
   #warn(log: string): void {
     this.#log(log);
     this.#control.sendToNode({ log });
+  }
+
+  /**
+   * Takes a volume from a node, whose writes and heartbeats the copies then refuse. If this node has an in-sync copy, it
+   * resolves only when the Pods there must have stopped.
+   */
+  async takeFrom(id: string, node: string): Promise<void> {
+    await this.records.release(id, node);
+    if (this.records.get(id)?.shared === true) return;
+    const copy = this.#copies.open.get(id) ?? (await this.#copies.of(id));
+    const leftMs = podsStoppedByMs(copy?.leaseEndMsOf(node) ?? -Infinity) - this.clock.monotonicMs();
+    if (leftMs > 0) await pause(this.clock, leftMs);
   }
 
   // ── the content of whole volumes ────────────────────────────────────────────────────────────
@@ -469,10 +494,11 @@ export class VolumesProcess {
     }
     for (const record of records) this.records.learn(record);
     this.#wantLinks();
-    if (this.#phase.name === 'running') return;
-    const { inherited } = this.#phase;
-    this.#phase = { name: 'running' };
+    if (this.#phase === 'running') return;
+    const inherited = this.#inherited;
+    this.#phase = 'running';
     await this.#devices.goOn(inherited);
+    this.#inherited = [];
     await this.#shares.goOn(inherited);
     await this.#staging.mountAgain();
     this.#resumed.resolve();

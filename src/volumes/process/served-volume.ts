@@ -5,6 +5,7 @@
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
+import type { VolumeLeaseState } from '#src/volumes/fencing/pod-fence.ts';
 import type { VolumeRecord, VolumeVerifyProgress } from '#src/volumes/record.ts';
 import type { MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
 import {
@@ -37,6 +38,8 @@ export interface ServedVolumeOptions {
   hurry(): void;
   /** Requests a change of the volume record. The outcome arrives through `learn`. */
   change(revision: number, to: VolumeRecord): void;
+  /** Whether Pods run under the writer's lease. */
+  hasPods(): boolean;
   /** Called when the writer has stopped. All requests fail from then on. */
   ended(reason: string): void;
 }
@@ -105,6 +108,12 @@ export class ServedVolume {
   get reportedState(): string {
     return REPORTED_STATES[this.state] ?? this.state;
   }
+  get leaseState(): VolumeLeaseState {
+    const { state } = this;
+    if (state === 'serving') return { name: state, confirmedMs: this.#writer.confirmedMs };
+    if (state === 'replaced') return { name: state };
+    return { name: !this.hasEnded || (state === 'closed' && this.#isReleasing) ? 'starting' : 'failed' };
+  }
   get generation(): number {
     return this.#writer.generation;
   }
@@ -163,6 +172,7 @@ export class ServedVolume {
   }
 
   tick(): void {
+    this.#writer.hasPods = this.#options.hasPods();
     this.#writer.tick(this.#clock.monotonicMs());
     this.#pump();
   }
@@ -239,8 +249,9 @@ export class ServedVolume {
     if (isReusable) releaseBuffer(copy);
   }
 
-  /** Closes the writer cleanly, so that the next writer has nothing to wait for. Later requests fail. */
+  /** Closes the writer cleanly, so that the next writer has nothing to resync. Later requests fail. */
   closeWriter(): void {
+    this.#writer.hasPods = this.#options.hasPods();
     this.#writer.close(this.#clock.monotonicMs());
     this.#pump();
   }

@@ -1,5 +1,6 @@
 /** Stages and publishes the volumes that this node writes, and keeps the list of their mounts (mounts.ts) up to date. */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import type { PodFence } from '#src/volumes/fencing/pod-fence.ts';
 import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import type { StagedVolume } from './mounts.ts';
 import type { PodMountPaths } from './pod-paths.ts';
@@ -14,6 +15,7 @@ export interface VolumeStagingHost extends Pick<
   writers: Pick<VolumeWriters, 'served'>;
   devices: VolumeDevices;
   podPaths: PodMountPaths;
+  fence: Pick<PodFence, 'update'>;
   shares: Pick<SharedVolumeManager, 'isHomePath'>;
 }
 
@@ -46,6 +48,7 @@ export class VolumeStaging {
       await this.#host.podPaths.bind(staged, served.device, path, isReadOnly);
       const others = staged.published.filter((other) => other.path !== path);
       await this.#host.devices.mounts.set({ ...staged, published: [...others, { path, isReadOnly }] });
+      this.#host.fence.update();
     });
   }
 
@@ -93,6 +96,7 @@ export class VolumeStaging {
           if (staged === undefined || this.#host.writers.served.has(id)) return;
           await this.#host.devices.serve(staged, true);
           const loop = this.#host.writers.served.get(staged.id)!.device!;
+          this.#host.fence.update();
           for (const { path, isReadOnly } of staged.published) {
             await this.#host.podPaths.seal(id, path);
             await this.#host.podPaths.bind(staged, loop, path, isReadOnly);

@@ -5,7 +5,8 @@
 import { dirname } from 'node:path';
 import { assert, errorMessageOf, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import type { InheritedVolume } from './handover.ts';
+import type { PodFence } from '#src/volumes/fencing/pod-fence.ts';
+import type { InheritedVolume, SuccessorAbilities } from './handover.ts';
 import type { SharedVolumes, VolumeProcessPorts } from './machine.ts';
 import type { NodeVolumeCopies } from './own-copies.ts';
 import { ServedVolume } from './served-volume.ts';
@@ -23,6 +24,7 @@ export interface VolumeSuccessionHost extends Pick<VolumeProcessServices, 'clock
   writers: Pick<VolumeWriters, 'served'>;
   copies: Pick<NodeVolumeCopies, 'stalledMs'>;
   shares: SharedVolumes;
+  fence: Pick<PodFence, 'stop' | 'withdrawLeases'>;
   /** Resolves when the volumes of the previous process are served again. */
   resumed: Promise<void>;
   /** Closes everything else that the successor needs, once the volumes are released. */
@@ -72,7 +74,7 @@ export class VolumeSuccession {
       ),
       ...this.#host.shares.held,
     ];
-    const letGo = async (): Promise<void> => {
+    const letGo = async (successor: SuccessorAbilities): Promise<void> => {
       const volumes = [...this.#host.writers.served.values()].map(({ volume }) => volume);
       const mounted = [...this.#host.writers.served].filter(([, { volume }]) => !volume.hasEnded);
       for (const [id] of mounted)
@@ -88,6 +90,9 @@ export class VolumeSuccession {
         this.#host.shares.goBack();
         throw error;
       }
+      // After a downgrade nothing renews the leases, and the watchdog would stop healthy Pods.
+      if (successor.renewsPodLeases === true) this.#host.fence.stop();
+      else this.#host.fence.withdrawLeases();
       await this.#host.closeRest();
     };
     await this.#host.handOver(program, dirname(this.#host.folder), { held: () => held, letGo });

@@ -54,8 +54,6 @@ export interface VolumeDevicesHost extends Omit<VolumeProcessServices, 'problems
   podPaths: Pick<PodMountPaths, 'seal'>;
   shares: Pick<SharedVolumeManager, 'diskEnded'>;
   diverted: Pick<DivertedDisks, 'divert'>;
-  /** Called when a volume that Pods on this node use directly has stopped working. */
-  failed(id: string): void;
 }
 
 export class VolumeDevices {
@@ -183,7 +181,6 @@ export class VolumeDevices {
     this.#host.log(`volume ${id} is no longer writable on this node: ${why}`);
     this.#host.shares.diskEnded(id);
     if (this.#host.records.get(id)?.shared === true) return;
-    this.#host.failed(id);
     this.#host.calls
       .run(id, async () => {
         if (this.#writers.served.get(id)?.volume === volume) await this.withdraw(id, true);

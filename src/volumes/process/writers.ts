@@ -4,6 +4,7 @@
  */
 import { createLoop, pause, type PeriodicLoop } from '#src/base/loop.ts';
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import type { PodFence } from '#src/volumes/fencing/pod-fence.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { VOLUME_WRITER_TICK_MS } from '#src/volumes/replication/messages.ts';
 import type { VolumeLinks } from './links.ts';
@@ -35,6 +36,7 @@ export interface VolumeWritersHost extends Pick<
 > {
   copies: Pick<NodeVolumeCopies, 'open'>;
   links: Pick<VolumeLinks, 'isOpen' | 'send'>;
+  fence: Pick<PodFence, 'hasPods' | 'update'>;
   wantLinks(): void;
   /** Called when a writer has stopped without being closed. */
   failed(volume: ServedVolume, reason: string): void;
@@ -105,7 +107,10 @@ export class VolumeWriters {
         else this.#host.links.send(to, id, message);
       },
       hurry: () => this.#host.copies.open.get(id)?.hurry(),
+      hasPods: () => this.#host.fence.hasPods(id),
       change: (revision, to) => {
+        // A copy that becomes in sync may have granted a shorter lease than the others, which the watchdog must know first.
+        this.#host.fence.update();
         this.#host.records
           .ask({ change: { id, revision, to } })
           .catch((error: unknown) =>
@@ -115,6 +120,7 @@ export class VolumeWriters {
           );
       },
       ended: (reason) => {
+        this.#host.fence.update();
         if (reason !== 'closed') this.#host.failed(volume, reason);
       },
     });

@@ -13,6 +13,17 @@ const KINDS = {
     effect: 'A container that starts now could write to the disk of the machine instead of its volume.',
     remedy: 'Delete the Pod.',
   },
+  expiredLeases: {
+    part,
+    effect: 'This Pod is stopped, because it may have been replaced on another node.',
+    remedy: "Bring back the nodes that 'kontiki volume' shows as away.",
+    afterMs: 10_000,
+  },
+  fence: {
+    part,
+    effect: 'If this machine is cut off, its Pods with replicated volumes may run beside their successors.',
+    afterMs: 10_000,
+  },
   growth: {
     part,
     effect: 'Pods have less space than their claim says.',

@@ -237,7 +237,8 @@ export function handleCopyDiskFailure(
 export function tickVolumeCopyPeers(core: VolumeWriterCore, stoodStill: boolean, nowMs: number): void {
   const stuck = stoodStill ? 0 : stuckCopies(core, nowMs);
   core.silent = 0;
-  const beatMs = core.operations.size + core.held.length > 0 || core.isDirty ? HEARTBEAT_MS : IDLE_HEARTBEAT_MS;
+  const isInUse = core.hasPods || core.isDirty || core.operations.size + core.held.length > 0;
+  const beatMs = isInUse ? HEARTBEAT_MS : IDLE_HEARTBEAT_MS;
   for (const peer of core.peers.values()) {
     if (stoodStill && peer.silentSinceMs !== undefined) peer.silentSinceMs = nowMs;
     if (nowMs - (peer.silentSinceMs ?? nowMs) >= VOLUME_COPY_UNRESPONSIVE_MS || (stuck & peer.bit) !== 0)

@@ -332,6 +332,11 @@ export class VolumeCopyProtocol {
     this.#marks = extendRegionMarks(this.#marks, regions);
   }
 
+  /** Returns the end of the last lease that this copy has granted to a node's writer, or -Infinity. */
+  leaseEndMsOf(node: string): number {
+    return this.#leases.get(node) ?? -Infinity;
+  }
+
   get head(): VolumeCopyHeader {
     return this.#head;
   }

@@ -267,6 +267,8 @@ export class VolumeWriterCore {
   readonly lostRegions = new Set<number>();
 
   closing: 'asked' | 'bye' | undefined;
+  /** Whether Pods run under the lease. They need it even while they send no request. */
+  hasPods = false;
   out: VolumeWriterOutput<WriterVolumeRecord> = { messages: [], answers: [], freed: [], abandoned: [] };
 
   constructor(options: { node: string; record: WriterVolumeRecord; nowMs: number; safeguards: VolumeSafeguards }) {

@@ -25,6 +25,11 @@ export const VOLUME_COPY_UNRESPONSIVE_MS = 3000;
 export const VOLUME_WRITER_LEASE_MS = 10_000;
 /** Clocks may run at different rates, so the writer trusts a lease for less time. */
 export const VOLUME_WRITER_LEASE_MARGIN_MS = 500;
+/**
+ * The writer stops if a request waits this long for copies or the cluster. Shorter outages only delay requests, so that
+ * no file system becomes read-only.
+ */
+export const VOLUME_WRITER_REQUEST_TIMEOUT_MS = 60_000;
 
 /** Returns the first mark of a generation. Each generation has space for 2^32 marks, one every few seconds. */
 export const firstSyncMarkOfGeneration = (generation: number): number => generation * 2 ** 32 + 1;

@@ -27,6 +27,7 @@ import {
   VOLUME_REGION_BYTES,
   VOLUME_WRITER_LEASE_MARGIN_MS,
   VOLUME_WRITER_LEASE_MS,
+  VOLUME_WRITER_REQUEST_TIMEOUT_MS,
   VOLUME_WRITER_TICK_MS,
 } from './messages.ts';
 import { VolumeWriterTakeover } from './takeover.ts';
@@ -62,11 +63,6 @@ export const VOLUME_WRITER_BYTES_MAX = 16 * VOLUME_REGION_BYTES;
  * link, heartbeats and flushes would otherwise queue for so long that a healthy copy counts as stalled.
  */
 const BYTES_IN_FLIGHT_MIN = 2 * VOLUME_REGION_BYTES;
-/**
- * The writer stops if a request waits this long for copies or the cluster. Shorter outages only delay requests, so that
- * no file system becomes read-only.
- */
-export const VOLUME_WRITER_REQUEST_TIMEOUT_MS = 60_000;
 /** The retry delay for a change of the volume record that got no response. */
 const RETRY_MS = 2000;
 
@@ -105,6 +101,15 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
   }
   get endReason(): VolumeWriterEndReason | undefined {
     return this.#core.endReason;
+  }
+  /** The send time of the newest heartbeat that all copies from which a successor could start have answered. */
+  get confirmedMs(): number {
+    const { peers, counting } = this.#core;
+    return Math.min(...[...peers.values()].flatMap(({ bit, confirmedMs }) => (counting & bit ? [confirmedMs] : [])));
+  }
+  /** Tells the writer whether Pods run under its lease (../fencing/pod-lease.ts). */
+  set hasPods(hasPods: boolean) {
+    this.#core.hasPods = hasPods;
   }
   /** A counter that increases with every operation sent to the copies. */
   get asked(): number {
@@ -211,8 +216,8 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
   }
 
   /**
-   * Stops the writer once all requests are answered. The next writer then has nothing to wait for, and nothing to
-   * resync.
+   * Stops the writer once all requests are answered. The next writer then has nothing to resync, and unless Pods
+   * still run under the lease, nothing to wait for.
    */
   close(nowMs: number): void {
     this.#core.closing ??= 'asked';
@@ -395,6 +400,8 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
     if (core.closing !== 'asked' || core.state !== 'serving' || core.requests > 0 || core.markPhase !== undefined)
       return;
     if (core.isDirty) beginVolumeSyncMark(core, nowMs);
+    // A `bye` gives the lease back, and a successor could then start beside these Pods.
+    else if (core.hasPods) stopVolumeWriter(core, 'closed');
     else {
       core.closing = 'bye';
       core.markedMs = nowMs;

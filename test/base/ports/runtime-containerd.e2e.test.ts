@@ -16,6 +16,7 @@ import { buildTarArchive, type TarEntry, streamTarArchive } from '#src/drivers/e
 import { hasContainerd, startContainerd } from '#test/support/containerd.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
+import { podFenceContract } from './contracts/pod-fence.ts';
 import {
   containerSpec,
   ended,
@@ -59,6 +60,7 @@ function open(
 
 runtimeContract(onContainerd, 'containerd', open);
 confinementContract(onContainerd, 'containerd', open);
+podFenceContract(onContainerd, 'containerd', open);
 podLimitsContract(onContainerd, 'containerd', open);
 nestedVolumesContract(onContainerd, 'containerd', open);
 

@@ -32,6 +32,7 @@ import { memoryLog } from '#test/support/memory-log.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isPrivilegedRoot } from '#test/support/privileges.ts';
+import { podFenceContract } from './contracts/pod-fence.ts';
 import {
   connectByRoute,
   containerSpec,
@@ -59,20 +60,23 @@ const asRoot = needs(`root, ${ENGINE}`, hasEngine() && isPrivilegedRoot, {
   serial: true,
 });
 
-function harness(t: ExecutionContext, make: (directory: string) => ContainerEngine): RuntimeHarness {
+function harness(
+  t: ExecutionContext,
+  make: (directory: string) => ContainerEngine,
+): RuntimeHarness & { directory: string } {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-runtime-'));
   const runtime = make(directory);
   t.teardown(async () => {
     for (const { id } of await runtime.listSandboxes()) await runtime.removeSandbox(id);
     rmSync(directory, { recursive: true, force: true });
   });
-  return { runtime, again: () => make(directory) };
+  return { runtime, again: () => make(directory), directory };
 }
 
 const openProcess = (t: ExecutionContext): RuntimeHarness =>
   harness(t, (directory) => createProcessRuntime({ directory, namespaces: false, limits: [], log: memoryLog() }));
 
-const openDocker = (t: ExecutionContext): RuntimeHarness =>
+const openDocker = (t: ExecutionContext): ReturnType<typeof harness> =>
   harness(t, (directory) =>
     createDockerRuntime({ docker: engine, node: NODE, directory, network: 'netns', log: memoryLog() }),
   );
@@ -93,6 +97,12 @@ runtimeContract(onDocker, 'docker', openDocker);
 runtimeContract(asRoot, 'docker, a Pod that is one container', openAlone);
 confinementContract(onLinux, 'process', openProcess);
 confinementContract(onDocker, 'docker', openDocker);
+podFenceContract(asRoot, 'docker', openDocker);
+podFenceContract(onOwnNetns, 'process', (t) =>
+  harness(t, (data) =>
+    createProcessRuntime({ directory: join(data, 'runtime'), namespaces: true, limits: [], log: memoryLog() }),
+  ),
+);
 podLimitsContract(asRoot, 'docker', openDocker);
 nestedVolumesContract(onDocker, 'docker', openDocker);
 

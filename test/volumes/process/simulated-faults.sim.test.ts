@@ -22,6 +22,7 @@ import { SIM_DISK_PAGE_BYTES } from '#src/search/volumes/process/files.ts';
 import { buildNumberedPages, writeIdOfPageBytes } from '#src/search/volumes/process/ledger.ts';
 import type { SimVolumeMachine } from '#src/search/volumes/process/node.ts';
 import { bytesPerMsOf } from '#src/search/volumes/process/network.ts';
+import { partition, PARTITION_CUTS, PARTITION_PROCESS_FATES } from '#src/search/volumes/process/partition-stories.ts';
 import { PAGES_PER_REGION } from '#src/search/volumes/process/pod.ts';
 import type { VolumeProcessSimSetup } from '#src/search/volumes/process/setup.ts';
 import {
@@ -481,4 +482,25 @@ story('a volume and a snapshot without checksums gain them in the background', a
     // Each copy has also rebuilt the snapshot's checksums from its manifest.
     [1, 3],
   );
+});
+
+for (const cut of PARTITION_CUTS)
+  for (const process of PARTITION_PROCESS_FATES)
+    story(
+      `a Pod stops before it is replaced if ${cut} packets are lost and its volume process ${process}`,
+      ({ sim, claim }) => partition(sim, claim, { cut, process }),
+    );
+
+story("the crash of the other copy's machine does not stop an idle Pod", async ({ sim, n2 }) => {
+  n2.losePower(1);
+  await sim.sleep(30_000);
+  n2.start();
+  await settleAndCheckVolumes(sim);
+  sim.expectEqual('the number of stopped Pods', sim.fencedPrograms, 0);
+});
+
+story('a volume process that restarts within the lease stops no container without the volume', async ({ sim, n1 }) => {
+  n1.killProcess();
+  await sim.sleep(30_000);
+  sim.expectEqual('the number of stopped Pods', sim.fencedPrograms, 0);
 });

@@ -74,6 +74,7 @@ function lackingOf(sim: VolumeProcessSim, claim: SimVolumeClaim): string | undef
   if (record === undefined || view === undefined) return `${id} has no record`;
   const shown = (what: string): string => `${id} ${what}: ${JSON.stringify(view)}`;
   if (!claim.isSettled) return shown(`is not mounted on ${wantedOn ?? 'no node'} alone`);
+  if (wantedOn !== undefined && sim.node(wantedOn).programs.stateOf(id) !== 'acting') return shown('has a stopped Pod');
   if (record.writer !== wantedOn) return shown(`has the writer ${record.writer}`);
   if (record.cluster !== sim.clusterId) return shown('is not compared with its copies');
   if (record.copies.length < Math.min(record.wanted, sim.nodes.length)) return shown('lacks a copy');

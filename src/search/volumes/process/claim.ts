@@ -155,6 +155,7 @@ export class SimVolumeClaim {
     // The volume process unmounts a file system that has failed. A Pod that got an error from a block device is replaced.
     if (mount?.device !== pod.device || pod.device.isAborted) return this.#mount(node, kubelet);
     if (pod.hasCrashed && this.isBlock) return this.#unmount(node, kubelet);
+    if (node.process?.csi !== undefined) node.programs.start(this.id);
     if (pod.device.bytes >= this.bytes) return undefined;
     const capacityRange = { requiredBytes: this.bytes, limitBytes: 0 };
     return node.call('Node/NodeExpandVolume', { volumeId: this.id, capacityRange });
@@ -179,6 +180,7 @@ export class SimVolumeClaim {
     if (this.attachedTo !== node.name) return;
     if (this.#newest !== undefined) this.#newest.isReplaced = true;
     kubelet.pod = this.#newest = new SimVolumePod(this.#sim, this, { node: node.name, device: mount.device });
+    if (node.process?.csi !== undefined) node.programs.start(this.id);
     // A kubelet repeats these calls after its own restart. They must change nothing.
     if (this.#sim.prng.chance(0.3)) await node.call('Node/NodeStageVolume', request);
   }
@@ -186,6 +188,7 @@ export class SimVolumeClaim {
   async #unmount(node: SimVolumeMachine, kubelet: Kubelet): Promise<void> {
     const { pod } = kubelet;
     const { kernel } = node;
+    if (pod?.isUnstoppable !== true) node.programs.stop(this.id);
     if (pod?.isUnstoppable === false) {
       pod.stop();
       while (!pod.isIdle) await this.#sim.sleep(100);

@@ -27,6 +27,7 @@ import type { SimVolumeKernelEvents } from './kernel.ts';
 import type { SimPageWriteHistory } from './ledger.ts';
 import { bytesPerMsOf, cloneViaJson, SimProcessIncarnation, SimVolumeNetwork } from './network.ts';
 import { SimVolumeMachine } from './node.ts';
+import type { SimProgramEvents } from './programs.ts';
 import type { VolumeProcessSimSetup } from './setup.ts';
 
 const MEND_MS = 10_000;
@@ -54,8 +55,15 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
   readonly outside = new SimProcessIncarnation('', this.world.clock());
   /**
    * The nodes that are cut off: from everything (`all`), from other nodes (`links`), or from the cluster (`cluster`).
+   * Those in `incoming` and `outgoing` lose the packets of one direction, and with them the cluster.
    */
-  readonly cutOff = { all: new Set<string>(), links: new Set<string>(), cluster: new Set<string>() };
+  readonly cutOff = {
+    all: new Set<string>(),
+    links: new Set<string>(),
+    cluster: new Set<string>(),
+    incoming: new Set<string>(),
+    outgoing: new Set<string>(),
+  };
   /** The nodes that have been unreachable for so long that their volume copies are replaced. */
   readonly longAway = new Set<string>();
   /** The probability that a change to a volume record is stored but its response is lost. */
@@ -86,6 +94,18 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
       if (this.isCalm) this.fail('lost', `${path} is unmounted, and not blocked`);
     },
   };
+  readonly programEvents: SimProgramEvents = {
+    acts: (id) => {
+      const nodes = this.nodes.flatMap(({ name, programs }) => (programs.stateOf(id) === 'acting' ? [name] : []));
+      if (nodes.length > 1) this.fail('doubled', `the Pod of ${id} acts on both ${nodes.join(' and ')}`);
+    },
+    fenced: (id) => {
+      this.fencedPrograms += 1;
+      if (this.isCalm) this.fail('liveness', `the Pod of ${id} is stopped without a fault`);
+    },
+  };
+  /** How often a Pod has been frozen or killed. */
+  fencedPrograms = 0;
   #log!: CommittedLog;
   #leader: SimProcessIncarnation | undefined;
   #mark: { revision: number; text: string | undefined } | undefined;
@@ -97,8 +117,10 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
     this.prng = createPrng(setup.seed, 'volume process');
     this.network = new SimVolumeNetwork(this.world, this.prng.fork('network'), (node) => this.isAgent(node));
     this.network.bytesPerMs = bytesPerMsOf(setup.linkMbitPerSecond ?? Infinity);
-    const isCut = (node: string): boolean => this.cutOff.all.has(node) || this.cutOff.links.has(node);
-    this.network.isCut = (from, to) => from !== to && from !== '' && to !== '' && (isCut(from) || isCut(to));
+    const { all, links, incoming, outgoing } = this.cutOff;
+    const isCut = (node: string, oneWay: Set<string>): boolean => all.has(node) || links.has(node) || oneWay.has(node);
+    this.network.isCut = (from, to) =>
+      from !== to && from !== '' && to !== '' && (isCut(from, outgoing) || isCut(to, incoming));
     this.nodes = Array.from({ length: setup.nodes }, (_, at) => {
       const node = new SimVolumeMachine(this, `n${at + 1}`, this.prng.fork(`n${at + 1}`));
       node.disk.bytesPerMs = (setup.diskMbPerSecond ?? Infinity) * 1000;
@@ -158,7 +180,8 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
 
   /** Returns true if the node is running and can reach the cluster. */
   reaches(name: string): boolean {
-    return this.node(name).running !== undefined && !this.cutOff.all.has(name) && !this.cutOff.cluster.has(name);
+    const { all, cluster, incoming, outgoing } = this.cutOff;
+    return this.node(name).running !== undefined && ![all, cluster, incoming, outgoing].some((cut) => cut.has(name));
   }
 
   record(id: string): VolumeRecord | undefined {

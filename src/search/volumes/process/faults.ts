@@ -83,6 +83,8 @@ export const VOLUME_PROCESS_FAULT_HANDLERS: Record<VolumeProcessFault, Begin> = 
   'no-links': cutting('links'),
   'no-cluster': cutting('cluster'),
   isolated: cutting('all'),
+  'no-incoming': cutting('incoming'),
+  'no-outgoing': cutting('outgoing'),
   'long-away'(sim, node) {
     const end = cutSimNodePower(sim, node);
     sim.longAway.add(node.name);

@@ -50,7 +50,7 @@ interface Server {
 }
 
 export class SimVolumeNetwork {
-  /** Returns true if packets between these two nodes are lost. */
+  /** Returns true if packets from one node to the other are lost. */
   isCut: (from: string, to: string) => boolean = () => false;
   /** The rate at which each node sends to the others. */
   bytesPerMs = Infinity;
@@ -134,7 +134,8 @@ export class SimVolumeNetwork {
         this.#links.add(end);
         life.clock.outside(this.delayMs(), () => {
           const server = serverAt(address, node);
-          if (this.isCut(life.node, node)) return void life.clock.after(CONNECT_MS, () => end.close());
+          if (this.isCut(life.node, node) || this.isCut(node, life.node))
+            return void life.clock.after(CONNECT_MS, () => end.close());
           if (server === undefined || end.isClosed) return end.close();
           const other = end.pairWith(server.life);
           server.accepted.add(other);

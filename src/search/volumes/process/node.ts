@@ -20,6 +20,7 @@ import { SimVolumeDisk } from './disk.ts';
 import { hashSimBlock, SimFsFolder } from './files.ts';
 import { SimVolumeKernel, type SimVolumeKernelEvents } from './kernel.ts';
 import { SimProcessIncarnation, type SimVolumeNetwork } from './network.ts';
+import { SimPodPrograms, type SimProgramEvents } from './programs.ts';
 import type { VolumeProcessSimSetup } from './setup.ts';
 
 const DIRECTORY = '/data';
@@ -56,6 +57,7 @@ interface SimContext {
   readonly outside: SimProcessIncarnation;
   readonly records: VolumeRecords;
   readonly kernelEvents: SimVolumeKernelEvents;
+  readonly programEvents: SimProgramEvents;
   clusterFor(life: SimProcessIncarnation): VolumeClusterClient;
   logged(node: string, message: string, fields?: LogFields): void;
 }
@@ -81,6 +83,7 @@ export class SimVolumeMachine {
   readonly connected = new WeakSet<SimProcessIncarnation>();
   readonly name: string;
   readonly disk: SimVolumeDisk;
+  readonly programs: SimPodPrograms;
   kernel: SimVolumeKernel;
   process: RunningVolumeProcess | undefined;
   running: RunningVolumeNode | undefined;
@@ -99,6 +102,7 @@ export class SimVolumeMachine {
     this.#prng = prng;
     this.disk = new SimVolumeDisk(name, prng.fork('disk'), () => sim.world.nowMs());
     this.disk.putBack(DIRECTORY, new SimFsFolder());
+    this.programs = new SimPodPrograms(sim.world.clock(), sim.programEvents);
     this.kernel = this.#boot();
   }
 
@@ -157,6 +161,7 @@ export class SimVolumeMachine {
     this.running = undefined;
     for (const life of [...this.#lives]) life.end(true);
     this.disk.losePower(chance);
+    this.programs.losePower();
     this.kernel = this.#boot();
   }
 
@@ -246,7 +251,7 @@ export class SimVolumeMachine {
         kernel: this.kernel.portFor(life),
         pid: 1,
         handOver: (_program, _directory, held) => this.#handOver(life, held),
-        killPods: () => Promise.resolve([]),
+        pods: this.programs.portFor(life.clock),
         createShares: () => NO_SHARES,
       },
       log,
@@ -274,7 +279,7 @@ export class SimVolumeMachine {
     try {
       await pause(from.clock, 100 + this.#prng.below(400));
       if (this.isReleaseBroken) throw new Fault('VOLUME_SUCCESSOR', 'the new program does not start', 'later');
-      await volumes.letGo();
+      await volumes.letGo({ renewsPodLeases: true });
     } catch (error) {
       cancel();
       throw error;

@@ -109,8 +109,19 @@ class ProcessRun implements SimSearchRun<VolumeProcessSimStep> {
         if (prng.chance(0.8)) yield { do: 'act', action: pick(prng, actions) };
         yield { do: 'pass', ms: prng.below(pick(prng, [30, 1000, 1000, 8000])) };
       }
+      if (prng.chance(0.3)) yield* this.#failOver(prng);
       yield prng.chance(0.8) ? { do: 'story', story: pick(prng, VOLUME_SCENARIO_NAMES) } : { do: 'heal' };
     }
+  }
+
+  /** Cuts a writer off amid the other faults, and moves a Pod. Steps that are drawn singly rarely wait out a lease. */
+  *#failOver(prng: Prng): Generator<VolumeProcessSimStep, void, void> {
+    const node = this.#sim.records.local().records.find(({ writer }) => writer !== undefined)?.writer;
+    if (node === undefined) return;
+    const kind = pick<VolumeProcessFault>(prng, ['isolated', 'no-incoming', 'no-outgoing', 'no-cluster']);
+    yield { do: 'fault', kind, node, lastsMs: pick(prng, [9000, 30_000, 30_000]) };
+    yield { do: 'act', action: 'move-pod' };
+    yield { do: 'pass', ms: 20_000 };
   }
 
   async take(step: VolumeProcessSimStep): Promise<boolean> {

@@ -34,6 +34,8 @@ export const VOLUME_PROCESS_FAULTS = [
   'long-away',
   'lost-answers',
   'hung-disk',
+  'no-incoming',
+  'no-outgoing',
 ] as const;
 export type VolumeProcessFault = (typeof VOLUME_PROCESS_FAULTS)[number];
 
@@ -80,6 +82,8 @@ export const VOLUME_SCENARIO_NAMES = [
   'hung-disk',
   'any-file-rot',
   'lost-block',
+  'partition',
+  'lost-quorum',
 ] as const;
 export type VolumeScenarioName = (typeof VOLUME_SCENARIO_NAMES)[number];
 

@@ -13,6 +13,7 @@ import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import { cutSimNodePower } from './faults.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';
 import { SIM_VOLUMES_DIRECTORY, type SimVolumeMachine } from './node.ts';
+import { loseQuorum, partition } from './partition-stories.ts';
 import { rotAtRest, rotInSnapshot, rotInUse } from './rot-stories.ts';
 import { damageAnyFile, loseBlock } from './sector-stories.ts';
 import type { VolumeScenarioName } from './setup.ts';
@@ -411,6 +412,8 @@ const COURSES: Record<VolumeScenarioName, (sim: VolumeProcessSim, claim: SimVolu
   'snapshot-rot': rotInSnapshot,
   'any-file-rot': damageAnyFile,
   'lost-block': loseBlock,
+  partition,
+  'lost-quorum': loseQuorum,
   'busy-crash': crashWhileBusy,
   'hung-disk': hangDisk,
   'roll-back': rollBack,

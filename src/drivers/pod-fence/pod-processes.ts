@@ -1,0 +1,94 @@
+/**
+ * Freezes, thaws and kills the processes of Pods by signals. The cgroup freezer would not do: the process runtime has no
+ * cgroups, and with cgroups v1 a frozen process cannot be killed.
+ */
+import { join } from 'node:path';
+import type { PodProcesses } from '#src/base/ports/pod-fence.ts';
+import { listProcessTrees, type ProcessRoots, stopProcesses } from '../engines/process-trees.ts';
+import {
+  type ContainerRecordFile,
+  type SandboxRecordFile,
+  type ShimStateFile,
+  processRuntimePaths,
+} from '../process/files.ts';
+import { readJsonFile } from '../system/json-files.ts';
+import { isSameProcessAlive, signalUnlessGone } from '../system/process-identity.ts';
+import { PodContainerIndex } from './container-index.ts';
+import type { PodLeaseFiles } from './lease-files.ts';
+
+export class LinuxPodProcesses implements PodProcesses {
+  readonly #directory: string;
+  readonly #index: PodContainerIndex;
+  readonly #files: PodLeaseFiles;
+  /** The Pods that this process has frozen. They are thawed even if their mark could not be written. */
+  readonly #frozen = new Set<string>();
+
+  constructor(directory: string, files: PodLeaseFiles) {
+    this.#directory = directory;
+    this.#index = new PodContainerIndex(directory);
+    this.#files = files;
+  }
+
+  hasAny(pods: readonly string[]): boolean {
+    return this.#list(pods).length > 0;
+  }
+
+  /**
+   * The watchdog may freeze a Pod while the volume process thaws it. A freeze ends with the mark, and a thaw begins by
+   * removing it, so a stopped process always leaves a mark for the next thaw.
+   */
+  freeze(pods: readonly string[]): void {
+    for (const pod of pods) this.#frozen.add(pod);
+    try {
+      stopProcesses(() => this.#list(pods), new Set());
+    } finally {
+      for (const pod of pods) this.#files.markFrozen(pod);
+    }
+  }
+
+  thaw(pods: readonly string[]): string[] {
+    const frozen = pods.filter((pod) => this.#frozen.has(pod) || this.#files.isMarkedFrozen(pod));
+    this.#unmark(frozen);
+    // Children come first, so that no shell or supervisor finds its child stopped.
+    for (const pid of this.#list(frozen).toReversed()) signalUnlessGone(pid, 'SIGCONT');
+    return frozen;
+  }
+
+  kill(pods: readonly string[]): void {
+    // All are stopped first, because the children of a dead process can no longer be traced to their container.
+    const stopped = new Set<number>();
+    try {
+      stopProcesses(() => this.#list(pods), stopped);
+    } finally {
+      for (const pid of stopped) signalUnlessGone(pid, 'SIGKILL');
+    }
+    this.#unmark(pods);
+  }
+
+  #unmark(pods: readonly string[]): void {
+    for (const pod of pods) {
+      this.#frozen.delete(pod);
+      this.#files.unmarkFrozen(pod);
+    }
+  }
+
+  #list(pods: readonly string[]): number[] {
+    const containers = pods.length === 0 ? [] : this.#index.list().filter(({ podUid }) => pods.includes(podUid));
+    if (containers.length === 0) return [];
+    const files = processRuntimePaths(join(this.#directory, 'runtime'));
+    const roots: ProcessRoots = { leaders: [], containerIds: [], networkHolders: [] };
+    for (const { id } of containers) {
+      const record = readJsonFile<ContainerRecordFile>(files.container(id, 'container.json'));
+      if (record === undefined) {
+        roots.containerIds.push(id);
+        continue;
+      }
+      const state = readJsonFile<ShimStateFile>(files.container(id, 'state.json'));
+      const holder = readJsonFile<SandboxRecordFile>(files.sandbox(record.sandboxId))?.holder;
+      if (state !== undefined && isSameProcessAlive(state)) roots.leaders.push(state.pid);
+      // A daemon leaves its process group and its parent, and a command of `kubectl exec` never had them.
+      if (holder !== undefined && isSameProcessAlive(holder)) roots.networkHolders.push(holder.pid);
+    }
+    return listProcessTrees(roots);
+  }
+}
