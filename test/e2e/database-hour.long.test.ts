@@ -1,7 +1,8 @@
 /**
  * PostgreSQL under pgbench on three machines, with a backup to a share every minute. One fault follows the other: a power
- * cut of the database's machine, a share that hangs, and a share that is full. No acknowledged commit may be lost, and every
- * good backup must restore to a database that has all commits from before its snapshot.
+ * cut of the database's machine, three kinds of partition, a share that hangs, and a share that is full. No acknowledged
+ * commit may be lost, no two of its Pods may act at once, and every good backup must restore to a database that has all
+ * commits from before its snapshot.
  * KONTIKI_SOAK_MINUTES sets how long new faults begin, by default 60. Each kind happens at least once.
  */
 import { execFile } from 'node:child_process';
@@ -16,6 +17,7 @@ import { hasPostgres, postgresFolder } from '#test/bench/database.ts';
 import { type DiskMachine, DiskMachines, whyNoDiskMachines } from '#test/support/disk-machines.ts';
 import { eventually } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
+import { ActLog } from './act-log.ts';
 import { POSTGRES_SCRIPT, PostgresClient } from './volume-postgres-workload.ts';
 import { DEADLINE_MS, VolumeUnderTest } from './volume-under-test.ts';
 
@@ -43,6 +45,7 @@ interface Trial {
   machines: DiskMachines;
   volume: VolumeUnderTest;
   postgres: PostgresClient;
+  acts: ActLog;
   /** The mount point of a file system that all machines have. */
   share: string;
 }
@@ -57,10 +60,11 @@ async function withTrial(t: ExecutionContext, play: (trial: Trial) => Promise<vo
     await DiskMachines.with(async (machines) => {
       const volume = new VolumeUnderTest(machines, 'db');
       await volume.claim('1Gi');
-      await volume.deploy({ postgres: POSTGRES_SCRIPT, pgbench: PGBENCH_SCRIPT });
+      const acts = new ActLog(machines);
+      await volume.deploy({ postgres: POSTGRES_SCRIPT, pgbench: PGBENCH_SCRIPT }, 1, [acts.container('sidecar')]);
       await using postgres = await PostgresClient.start(machines);
       await eventually("pgbench's tables", DEADLINE_MS, () => volume.exec('ls filled'));
-      await play({ t, machines, volume, postgres, share });
+      await play({ t, machines, volume, postgres, acts, share });
     });
   } finally {
     await run('umount', ['--lazy', share]);
@@ -75,6 +79,13 @@ const podOf = ({ machines }: Trial): Promise<string> =>
 const outputOf = (machine: DiskMachine, ...args: string[]): Promise<string> =>
   machine.kontiki(...args).catch((error: unknown) => String(error));
 
+/** Cuts the database's machine off from the others until its successor has run for a while. */
+async function partition({ machines, volume, acts }: Trial, only?: 'incoming' | 'outgoing'): Promise<void> {
+  const { writer } = await volume.placement();
+  const others = machines.all.filter((one) => one !== writer);
+  await writer.withLinksCut(others, () => acts.untilActsOn(others), only);
+}
+
 const FAULTS: Record<string, (trial: Trial) => Promise<void>> = {
   async "a power cut of the database's machine"({ volume, postgres }) {
     const { writer } = await volume.placement();
@@ -82,6 +93,9 @@ const FAULTS: Record<string, (trial: Trial) => Promise<void>> = {
     await postgres.progress();
     await writer.powerOn();
   },
+  "a partition of the database's machine": (trial) => partition(trial),
+  'a partition in which it only sends': (trial) => partition(trial, 'incoming'),
+  'a partition in which it only receives': (trial) => partition(trial, 'outgoing'),
   async 'a share that hangs'(trial) {
     const { t, machines, postgres, share } = trial;
     const before = { pod: await podOf(trial), disconnects: postgres.disconnects };
@@ -169,7 +183,7 @@ withMachines(
 );
 
 withMachines(
-  'a busy database loses no commit through crashes and a failing share, and each good backup restores',
+  'a busy database loses no commit through crashes, partitions and a failing share, and each good backup restores',
   async (t) => {
     t.timeout(SOAK_MS + SPARE_MS);
     await withTrial(t, async (trial) => {
@@ -196,6 +210,7 @@ withMachines(
           `${title}: the longest pause of commits was ${(postgres.takeLongestStallMs() / 1000).toFixed(1)} s`,
         );
         await volume.inSync();
+        t.deepEqual(trial.acts.doubled, [], title);
         t.deepEqual(await postgres.audit(), { lost: [], isBalanced: true }, title);
         await eventually('a good backup', DEADLINE_MS, () => machines.any.kontiki('backup', 'now'));
         await restoreNewBackups(trial, restored, RESTORES_BETWEEN_FAULTS_MS);

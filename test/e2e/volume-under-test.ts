@@ -37,7 +37,7 @@ export class VolumeUnderTest {
   }
 
   /** Creates a Deployment with a container for each shell script. The scripts find the volume at /mnt. */
-  async deploy(scripts: Record<string, string>, replicas = 1): Promise<void> {
+  async deploy(scripts: Record<string, string>, replicas = 1, sidecars: object[] = []): Promise<void> {
     const labels = { app: this.name };
     const containers = Object.entries(scripts).map(([name, script]) => ({
       name,
@@ -46,7 +46,12 @@ export class VolumeUnderTest {
       volumeMounts: [{ name: 'data', mountPath: '/data' }],
     }));
     const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: this.name } }];
-    const spec = { hostNetwork: true, terminationGracePeriodSeconds: 2, containers, volumes };
+    const spec = {
+      hostNetwork: true,
+      terminationGracePeriodSeconds: 2,
+      containers: [...containers, ...sidecars],
+      volumes,
+    };
     await this.#machines.apply({
       apiVersion: 'apps/v1',
       kind: 'Deployment',

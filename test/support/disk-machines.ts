@@ -173,10 +173,10 @@ export class DiskMachine {
     );
   }
 
-  async killVolumeProcess(): Promise<void> {
+  async killVolumeProcess(signal = 'KILL'): Promise<void> {
     // The machine's own /proc lists no other machine's processes.
     const pid = await stdoutOf(this.#exec('pgrep', '-f', ` volumes ${this.#data}$`));
-    await stdoutOf(this.#exec('sh', '-c', `kill -9 ${pid}`));
+    await stdoutOf(this.#exec('sh', '-c', `kill -${signal} ${pid}`));
   }
 
   async signalNode(signal: string): Promise<void> {
@@ -198,8 +198,15 @@ export class DiskMachine {
   }
 
   /** Silently drops the packets between this machine and the others while `during` runs. Clients still reach all. */
-  async withLinksCut(others: readonly DiskMachine[], during: () => Promise<void>): Promise<void> {
-    const ways = others.flatMap((other) => [[this, other] as const, [other, this] as const]);
+  async withLinksCut(
+    others: readonly DiskMachine[],
+    during: () => Promise<void>,
+    only?: 'incoming' | 'outgoing',
+  ): Promise<void> {
+    const ways = [
+      ...(only === 'incoming' ? [] : others.map((other) => [this, other] as const)),
+      ...(only === 'outgoing' ? [] : others.map((other) => [other, this] as const)),
+    ];
     const forEachWay = (command: (address: string) => string): Promise<unknown> =>
       Promise.all(ways.map(([from, to]) => stdoutOf(from.#exec('sh', '-c', command(to.address)))));
     // No machine has this hardware address.
