@@ -59,6 +59,7 @@ export function measurementEvidenceOf(results: ExperimentResults): LabEvidence {
     doubts: [
       ...(planned === undefined ? [] : [`ended early: ${outcomes.length} of ${planned} runs were played`]),
       ...variants.flatMap(({ doubts }) => doubts),
+      ...listCensoredExpectations(results),
     ],
     notes: [
       ...expectations.flatMap(({ holds, count, text }) => (holds && count > 0 ? text : [])),
@@ -66,6 +67,27 @@ export function measurementEvidenceOf(results: ExperimentResults): LabEvidence {
     ],
     cases,
   };
+}
+
+/** True if a run has ended before it had its times. More rollouts and starts than fit are the usual way to fill a run. */
+const IS_CUT_OFF: Record<string, (outcome: ExperimentRunOutcome) => boolean> = {
+  stepMs: ({ values }) => (values['unfinishedSteps'] ?? 0) > 0,
+  rolloutMs: ({ samples }) => samples['rolloutMs']?.length === 0,
+  podStartMs: ({ samples }) => samples['podStartMs']?.length === 0,
+};
+
+/** The runs that were cut off are the slowest, so the others alone cannot show that a time is short. */
+function listCensoredExpectations(results: ExperimentResults): string[] {
+  const { expectations, variants } = results.experiment;
+  return expectations.flatMap(({ measure, variant, below, lessThan, moreThan }) =>
+    variants.flatMap(({ name }) => {
+      const mustBeShort = name === moreThan || ((variant ?? name) === name && (below ?? lessThan) !== undefined);
+      const { length } = measuredOutcomesOf(results, name).filter((one) => IS_CUT_OFF[measure]?.(one));
+      return mustBeShort && length > 0
+        ? `${name}: ${length} of its runs ended before ${measure} was known, which 'expect' bounds; raise 'duration'`
+        : [];
+    }),
+  );
 }
 
 const TOO_FEW_VALUES = 'the measure has no value, or too few for a comparison';

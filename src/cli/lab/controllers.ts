@@ -8,6 +8,7 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
+import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import { importUserModule } from '#src/drivers/user-modules.ts';
 import { type ControllerTrial, runControllerTrial } from '#src/lab/controllers/controllers.ts';
 import { judgeControllerTrial } from '#src/lab/controllers/evidence.ts';
@@ -18,6 +19,7 @@ import type { ClusterInvariant } from '#src/lab/controllers/run.ts';
 import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
 import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
 import { formatControllerFinding } from '#src/lab/controllers/text.ts';
+import { causeOfDifference } from '#src/lab/controllers/trace.ts';
 import type { ControllerFinding } from '#src/lab/controllers/verdict.ts';
 import { createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
 import { BUILT_INS, type ControllerModule, ownController } from '#src/lab/controllers/simulated/programs.ts';
@@ -124,15 +126,28 @@ export async function replayControllerFinding(
   const experiment = loadControllerExperiment(saved.experiment);
   const faults = saved.finding.fault === undefined ? [] : [saved.finding.fault];
   const variant = { ...variantOf(experiment, saved.variant), expect: [], faults: faults.map(({ kind }) => kind) };
+  const causes = (saved.finding.differences ?? []).map((one) => causeOfDifference(one, saved.finding.fault));
+  const accept = experiment.accept.filter((pattern) => !causes.some((cause) => matchesAnyWildcard([pattern], cause)));
   const writer = await VerdictWriter.open(flags);
   const startedMs = performance.now();
   const seen = await withTargets(experiment, { flags, signal }, async (trialOf) =>
-    runControllerTrial({ ...(await trialOf(variant, saved.seed)), accept: [], choose: () => faults }),
+    runControllerTrial({ ...(await trialOf(variant, saved.seed)), accept, choose: () => faults }),
   );
   // The saved run confirms a difference that shows only once now.
   const confirmed = { ...seen, findings: [...seen.findings, ...seen.unconfirmed], unconfirmed: [] };
+  const gone = (saved.finding.differences ?? []).filter(
+    ({ object, field }) => object === 'invariant' && !seen.checks.some(({ name }) => name === field),
+  );
+  const doubts = [
+    ...(seen.steps.length < (saved.steps?.length ?? 0)
+      ? ['the story has fewer steps now, so this was another run']
+      : []),
+    ...gone.map(({ field }) => `the invariant '${field}' no longer exists`),
+  ];
   writer.add(
     judgeControllerTrial(confirmed, {
+      accept,
+      doubts,
       variant,
       title: titleOf(experiment, variant),
       tookMs: performance.now() - startedMs,

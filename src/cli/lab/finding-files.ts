@@ -1,4 +1,5 @@
 /** Writes the files from which `lab replay` plays a finding again, and reads those of experiments on a controller. */
+import { hash } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -30,7 +31,10 @@ export const replayCommandOf = (path: string): string => `${KONTIKI_INVOCATION} 
 /** Returns the path below `--findings` whose name is made of `words`, without an extension. */
 export function findingPathOf(flags: ParsedFlags, words: readonly (string | number)[]): string {
   const name = words.map((word) => String(word).slice(0, NAME_PART_MAX)).join('-');
-  return join(folderOf(flags), name.replace(/[^\w-]+/g, '-'));
+  // Names that differ only in what is cut off or replaced here must not share a file.
+  const whole = words.join('-');
+  const suffix = whole === name && /^[ -~]*$/.test(name) ? '' : `-${hash('sha256', whole).slice(0, 6)}`;
+  return join(folderOf(flags), name.replace(/[^\w-]+/g, '-') + suffix);
 }
 
 export const saveFinding = (

@@ -1,6 +1,7 @@
 /** `kontiki lab replay`: plays any saved finding again. It fails if the finding shows, and passes only if the run was the same. */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { enumValidator, objectValidator } from '#src/base/validators.ts';
+import { isRecord } from '#src/base/is-record.ts';
+import { enumValidator, objectValidator, stringValidator } from '#src/base/validators.ts';
 import { tellCounterexample } from '#src/lab/exhaustive/exhaustive.ts';
 import { storyForNodes } from '#src/lab/story/other-target.ts';
 import type { SavedStoryRun } from '#src/lab/story/seeds.ts';
@@ -10,12 +11,13 @@ import type { ActorStep } from '#src/search/actors/steps.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
 import { wholeNumberValidator } from '#src/search/case-fields.ts';
 import { replaySimCase } from '#src/search/finding.ts';
+import type { SearchableSimWorld } from '#src/search/world.ts';
 import { listRunChecks } from '#src/sim/run-checks.ts';
 import { readConsensusCaseFile, runConsensusCase } from '../sim/consensus.ts';
 import { readSavedSimulationCase } from '../sim/saved-case.ts';
 import { userModulesOf, readCaseToReplay } from '../sim/search.ts';
 import { runWithWatchdog } from '../sim/watchdog.ts';
-import { loadSimWorld } from '../sim/worlds.ts';
+import { loadSimWorld, loadActorsSimWorld } from '../sim/worlds.ts';
 import { type ParsedFlags, readChoiceFlag, UsageError } from '../usage.ts';
 import { replayApplicationFinding } from './application/replay.ts';
 import { replayControllerFinding } from './controllers.ts';
@@ -43,7 +45,9 @@ export async function replayFinding(path: string, flags: ParsedFlags, signal: Ab
       'this finding',
     );
     const startedMs = performance.now();
-    const evidence = await ('world' in saved ? replaySearchCase(path, flags) : replayConsensusCase(path));
+    const evidence = await ('world' in saved
+      ? replaySearchCase(path, flags, ruleOf(saved['broken']))
+      : replayConsensusCase(path));
     writer.add(
       decideVerdict({
         title: path,
@@ -56,21 +60,30 @@ export async function replayFinding(path: string, flags: ParsedFlags, signal: Ab
   return writer.finish({ name: path, question: '', again: replayCommandOf(path), source: '' });
 }
 
+const ruleOf = (broken: unknown): string | undefined => (isRecord(broken) ? String(broken['rule']) : undefined);
+
 type ReplayEvidence = Omit<LabEvidence, 'title' | 'summary' | 'tookMs'>;
 
-async function replaySearchCase(path: string, flags: ParsedFlags): Promise<ReplayEvidence> {
+async function replaySearchCase(path: string, flags: ParsedFlags, rule: string | undefined): Promise<ReplayEvidence> {
   const saved = await readCaseToReplay(path, flags);
   const replay = async (): Promise<ReplayEvidence> => {
-    const world = await loadSimWorld(saved.world, saved.code);
+    const ofStory = saved.world === 'actors' ? loadActorsSimWorld(saved.code, [saved.setup as ActorStory]) : undefined;
+    const tally = ofStory?.tallies.get(saved.setup as ActorStory);
+    // A finding is not gone because its invariant is.
+    if (rule !== undefined) tally?.require(rule);
+    const world: SearchableSimWorld = ofStory ?? (await loadSimWorld(saved.world, saved.code));
     const { broken, steps, skipped } = await replaySimCase(world, saved);
+    const checks = tally?.checks().map((one) => ({ ...one, isRequired: one.name === rule }));
     return {
       findings: broken === undefined ? [] : [await tellCounterexample(world, { ...saved, broken })],
       doubts:
         skipped === 0
           ? []
           : [`${skipped} of ${saved.steps.length} steps were not possible, so this is not the saved run; search again`],
-      checks: [{ name: `the guarantees of the world ${saved.world}`, unit: 'state', applied: steps.length + 1 }],
-      models: ['the same as in its search'],
+      checks: checks ?? [
+        { name: `the guarantees of the world ${saved.world}`, unit: 'state', applied: steps.length + 1 },
+      ],
+      models: [...(tally?.models ?? ['the same as in its search'])],
     };
   };
   const modules = userModulesOf(saved.code, saved.world === 'actors' ? [saved.setup as ActorStory] : []);
@@ -100,7 +113,8 @@ async function replayOnNodes(
   const doubts = isExact
     ? []
     : ['the finding did not show, but these nodes cannot be made to take its order of steps; more --seeds may meet it'];
-  return play(storyForNodes(setup as ActorStory, target, steps as ActorStep[] | undefined), doubts);
+  const story = storyForNodes(setup as ActorStory, target, steps as ActorStep[] | undefined);
+  return play({ ...story, require: run === undefined ? [] : [run.rule] }, doubts);
 }
 
 function readSavedRun(path: string, file: Record<string, unknown>): SavedStoryRun {
@@ -108,6 +122,7 @@ function readSavedRun(path: string, file: Record<string, unknown>): SavedStoryRu
     const fields = {
       target: enumValidator(NODE_TARGETS),
       seed: wholeNumberValidator,
+      rule: stringValidator,
       setup: ACTORS_SIM_CASE_SCHEMA.setup,
     };
     return objectValidator(fields)(file, '') as SavedStoryRun;

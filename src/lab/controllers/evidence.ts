@@ -21,6 +21,7 @@ export interface ControllerJudging {
   tookMs?: number;
   unjudgedMax?: number;
   accept?: readonly string[];
+  doubts?: readonly string[];
   /** The command that replays each finding. */
   again?: ReadonlyMap<ControllerFinding, string>;
 }
@@ -56,6 +57,7 @@ export function judgeControllerTrial(seen: ControllerVerdict, judging: Controlle
       })),
     ],
     doubts: [
+      ...(judging.doubts ?? []),
       ...inconclusive.map(({ summary }) => summary),
       ...ended.map(({ cause }) => `a run cannot go on after '${cause}', so its later steps are unknown`),
     ],

@@ -11,6 +11,7 @@ import {
   type StoryStep,
   whatWaitLacks,
   manifestsOfStory,
+  manifestWithNulls,
 } from '#src/sim/story/steps.ts';
 import { discoveredObjectPath, type ResourceDiscovery } from './discovery.ts';
 import { serverSideApplyRequest, STRICT_VALIDATION_QUERY } from './manifests.ts';
@@ -69,7 +70,7 @@ export class StoryPlayer {
   async #take(step: StoryStep): Promise<void> {
     switch (step.do) {
       case 'apply':
-        for (const object of step.objects) await this.#apply(object, step);
+        for (const object of step.objects) await this.#apply(manifestWithNulls([step], object), step);
         return;
       case 'delete':
         for (const path of await this.#paths(step))
@@ -128,9 +129,17 @@ export class StoryPlayer {
         ? beganMs
         : Math.min(Math.max(beganMs, this.#cluster.changedAtMs), beganMs + ADVANCING_MS_MAX);
     const select = await this.selectorOf(step);
-    let lack = whatWaitLacks(step, select());
+    // The watch may not have brought the story's last write yet.
+    const written = new Map(
+      this.#versions.values().map((all) => [all.at(-1)?.metadata?.uid, Number(all.at(-1)?.metadata?.resourceVersion)]),
+    );
+    const isOld = ({ metadata }: ObservedObject): boolean =>
+      Number(metadata.resourceVersion) < (written.get(metadata.uid) ?? 0);
+    const lackNow = (): string | undefined =>
+      select().some(isOld) ? `${step.target} is not seen` : whatWaitLacks(step, select());
+    let lack = lackNow();
     // It looks at each change, because a state may last for less than a poll.
-    const look = (): void => void (lack &&= whatWaitLacks(step, select()));
+    const look = (): void => void (lack &&= lackNow());
     listeners.add(look);
     for (; time.nowMs() <= sinceMs() + timeoutMs; await time.sleep(POLL_MS)) if (lack === undefined) break;
     listeners.delete(look);

@@ -23,7 +23,16 @@ export interface StoryReading {
 }
 
 /** Loads the objects of a field that holds a file, a folder, a manifest, or a list of these. */
-export function readManifests(field: YamlField, { engine, files }: StoryReading): KubeObject[] {
+export const readManifests = (field: YamlField, reading: StoryReading): KubeObject[] =>
+  withoutNulls(readManifestsWithNulls(field, reading), reading);
+
+/** Findings save their manifests, and hold no null. Those of a `controller` name its file instead. */
+export const withoutNulls = (objects: KubeObject[], { engine }: StoryReading): KubeObject[] =>
+  engine === 'controller'
+    ? objects
+    : (JSON.parse(JSON.stringify(objects, (_, value: unknown) => value ?? undefined)) as KubeObject[]);
+
+export function readManifestsWithNulls(field: YamlField, { engine, files }: StoryReading): KubeObject[] {
   return field.items().flatMap((item) => {
     const path = item.isMap ? undefined : readFilePath(item, files);
     if (!item.isMap && path === undefined) return [];
@@ -56,10 +65,7 @@ function checkManifest(object: KubeObject, engine: StoryEngine): KubeObject {
   else if (engine === 'exhaustive') throw new Error(`${object.apiVersion} has no built-in kind ${object.kind}`);
   // An object that was exported from a cluster has fields that only the server may set.
   const { uid: _uid, resourceVersion: _version, managedFields: _managers, ...metadata } = object.metadata ?? {};
-  if (engine === 'controller') return { ...object, metadata };
-  // The other engines save their manifests in findings, which hold no null.
-  const kept = { ...object, metadata, ...(kind && { status: undefined }) };
-  return JSON.parse(JSON.stringify(kept, (_, value: unknown) => value ?? undefined)) as KubeObject;
+  return { ...object, metadata, ...(kind && engine !== 'controller' && { status: undefined }) };
 }
 
 const KUBECTL_VALUES = new WeakMap<YamlSource, unknown>();

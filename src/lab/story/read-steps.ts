@@ -5,7 +5,7 @@ import type { YamlField } from '#src/lab/fields.ts';
 import { CASCADES, type StepTarget, type StoryStep } from '#src/sim/story/steps.ts';
 import { type StoryEngine, whyEngineRefuses } from './engines.ts';
 import { FAKE_POD_STATE } from './pretended-nodes.ts';
-import { readAsKubectl, readManifests, type StoryReading } from './read-manifests.ts';
+import { readAsKubectl, type StoryReading, readManifestsWithNulls, withoutNulls } from './read-manifests.ts';
 
 const HOUR_MS = 3_600_000;
 const TARGET = ['namespace', 'selector'];
@@ -46,12 +46,13 @@ function stepOf(field: YamlField, reading: StoryReading): StoryStep | undefined 
     if (refusal !== undefined) get(name).refuse(refusal);
   }
   if (verb === 'sleep') return { do: verb, ms: get(verb).duration(0, { maxMs: HOUR_MS }) };
-  if (verb === 'apply')
-    return {
-      do: verb,
-      objects: readManifests(get(verb), reading),
-      ...(get('serverSide').flag() && { isServerSide: true }),
-    };
+  if (verb === 'apply') {
+    const written = readManifestsWithNulls(get(verb), reading);
+    const objects = withoutNulls(written, reading);
+    const nulls = objects !== written &&
+      JSON.stringify(objects) !== JSON.stringify(written) && { withNulls: JSON.stringify(written) };
+    return { do: verb, objects, ...nulls, ...(get('serverSide').flag() && { isServerSide: true }) };
+  }
   const target = targetOf(get(verb), fields, reading.engine);
   switch (verb) {
     case 'patch': {
@@ -73,6 +74,8 @@ function stepOf(field: YamlField, reading: StoryReading): StoryStep | undefined 
       return { do: verb, ...target, ...(get('cascade').isGiven && { cascade }) };
     }
     case 'wait': {
+      if (/^(Event|Lease)(\/|$)/.test(target.target))
+        get(verb).fail(`is ${get(verb).told}; a story does not see Events and Leases`);
       const until = get('until').told === "'deleted'" ? '"deleted"' : jsonOf(get('until'));
       const timeoutMs = get('timeout').duration(0, { maxMs: HOUR_MS });
       return { do: verb, ...target, until, ...(get('timeout').isGiven && { timeoutMs }) };

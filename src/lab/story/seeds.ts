@@ -12,6 +12,8 @@ import type { StoryOutcome } from './verdict.ts';
 export interface SavedStoryRun {
   target: 'simulator' | 'local';
   seed: number;
+  /** The check that was broken. */
+  rule: string;
   setup: ActorStory;
 }
 
@@ -34,13 +36,17 @@ export async function playSeedsOfStory(story: ActorStory, options: StorySeedsOpt
   const checks = new StoryChecks(story, options.invariants, tally);
   const findings: LabFinding[] = [];
   const doubts: string[] = [];
+  const ruleOf = ({ message }: LabFinding): string => checks.names.find((name) => message.startsWith(`${name}: `))!;
   for (let at = 0; at < seeds.count && findings.length + doubts.length === 0; at += 1) {
     const seed = seeds.first + at;
     progress?.(`${story.name}: run ${at + 1} of ${seeds.count}`);
     try {
       signal.throwIfAborted();
       for (const finding of await play({ story, seed, checks, tally }))
-        findings.push({ ...finding, again: await save(finding.cause, { target, seed, setup: story }) });
+        findings.push({
+          ...finding,
+          again: await save(finding.cause, { target, seed, rule: ruleOf(finding), setup: story }),
+        });
     } catch (error) {
       if (isExperimentMistake(error)) throw error;
       doubts.push(signal.aborted ? 'it was interrupted' : `seed ${seed}: ${errorMessageOf(error)}`);

@@ -48,7 +48,11 @@ export const ACTORS_SIM_CASE_SCHEMA: SimCaseFileSchema = {
     setup: listValidator(manifestValidator),
     steps: listValidator(
       taggedUnionValidator('do', {
-        apply: { objects: listValidator(manifestValidator), isServerSide: optionalValidator(booleanValidator) },
+        apply: {
+          objects: listValidator(manifestValidator),
+          isServerSide: optionalValidator(booleanValidator),
+          withNulls: optionalValidator(stringValidator),
+        },
         patch: { ...targeted, patch: json, subresource: optionalValidator(stringValidator) },
         scale: { ...targeted, replicas: wholeNumberValidator },
         image: { ...targeted, to: nonEmptyTextValidator },

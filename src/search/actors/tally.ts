@@ -83,9 +83,11 @@ export class StoryTally {
   /** Names what the story has, and what never happened. */
   doubts(): string[] {
     if (this.#stepsTaken < this.#story.steps.length) return [`step ${this.#stepsTaken + 1} was never taken`];
-    return ACTOR_FAULT_NAMES.filter(
-      (name) => this.#story.faults[name] > 0 && !this.#faults.values().some((faults) => faults[name] > 0),
-    ).map((name) => `no ${ACTOR_FAULTS[name]} could happen in this story; remove it from 'faults'`);
+    return ACTOR_FAULT_NAMES.flatMap((name) => {
+      const most = this.#faults.values().reduce((count, faults) => Math.max(count, faults[name]), 0);
+      if (most >= this.#story.faults[name]) return [];
+      return `${most === 0 ? 'no' : `only ${most}`} ${ACTOR_FAULTS[name]} could happen in this story; ${most === 0 ? 'remove it from' : 'lower it in'} 'faults'`;
+    });
   }
 
   #countOf(rule: string, subject: string | undefined): CheckCount {

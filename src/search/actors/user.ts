@@ -15,6 +15,7 @@ import {
   type TargetedStep,
   titleOfObject,
   whatWaitLacks,
+  manifestWithNulls,
 } from '#src/sim/story/steps.ts';
 import {
   LANE_KINDS,
@@ -25,6 +26,7 @@ import {
   type ObjectSlot,
   type PooledWrite,
   remembered,
+  POD_LANE,
 } from './objects.ts';
 import type { StateDraft } from './state.ts';
 import type { StoryStore } from './store.ts';
@@ -175,7 +177,10 @@ export class StoryUser {
       const exists = draft.stored(slot) !== undefined;
       this.#write(draft, `${place}, ${slot.title}`, `${at} ${exists}`, () =>
         exists
-          ? patchOf(slot, computeApplyPatch(this.#appliedBefore(object), object))
+          ? patchOf(
+              slot,
+              computeApplyPatch(this.#appliedBefore(object), manifestWithNulls(this.#setup.story.steps, object)),
+            )
           : { verb: 'create', resource, namespace, object: withNamespace(object) },
       );
       return [slot];
@@ -196,6 +201,8 @@ export class StoryUser {
       return [];
     }
     if (slot.kind === 'Pod') draft.history = draft.history.afterDisturbing(1);
+    if (slot.kind === 'ReplicaSet')
+      draft.history = draft.history.afterDisturbing(draft.lanes[POD_LANE]!.store.versions.length);
     this.#write(draft, place, '', () => {
       if (step.do === 'delete')
         return {

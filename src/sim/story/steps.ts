@@ -25,8 +25,14 @@ export type TargetedStep = StepTarget &
     | { readonly do: 'pods'; readonly state: string }
   );
 
+/** `withNulls` has the objects of an `apply` as JSON, if a manifest removes a field by null. `objects` are without those. */
 export type StoryStep =
-  | { readonly do: 'apply'; readonly objects: readonly KubeObject[]; readonly isServerSide?: true }
+  | {
+      readonly do: 'apply';
+      readonly objects: readonly KubeObject[];
+      readonly isServerSide?: true;
+      readonly withNulls?: string;
+    }
   | { readonly do: 'sleep'; readonly ms: number }
   | TargetedStep;
 
@@ -39,6 +45,14 @@ export const manifestsOfStory = ({
   setup: readonly KubeObject[];
   steps: readonly StoryStep[];
 }): KubeObject[] => [...setup, ...steps.flatMap((step) => (step.do === 'apply' ? step.objects : []))];
+
+/** Returns one of the objects of these steps as its manifest has it. */
+export function manifestWithNulls(steps: readonly StoryStep[], object: KubeObject): KubeObject {
+  const step = steps.find((one): one is StepOf<'apply'> => one.do === 'apply' && one.objects.includes(object));
+  return step?.withNulls === undefined
+    ? object
+    : (JSON.parse(step.withNulls) as KubeObject[])[step.objects.indexOf(object)]!;
+}
 
 export const titleOfObject = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata?.name}`;
 
@@ -76,7 +90,11 @@ export function whatWaitLacks({ target, until }: StepOf<'wait'>, objects: readon
   const wanted: unknown = JSON.parse(until);
   if (wanted === 'deleted') return objects.length === 0 ? undefined : `${target} is not deleted`;
   if (objects.length === 0) return `${target} does not exist`;
-  return objects.some((object) => containsFields(object, wanted)) ? undefined : `${target} does not have ${until}`;
+  // As with `kubectl wait`, a status counts only if it is about the present spec.
+  const isOutdated = ({ metadata, status }: Partial<Deployment>): boolean =>
+    'status' in (wanted as object) && (status?.observedGeneration ?? Infinity) < (metadata?.generation ?? 0);
+  if (objects.some((object) => !isOutdated(object) && containsFields(object, wanted))) return undefined;
+  return `${target} does not have ${until}${/:(0|false)[,}]/.test(until) ? ' (write null for a field that is left out when it is 0 or false)' : ''}`;
 }
 
 /**

@@ -1,5 +1,5 @@
 /** What the verdict on a story claims, on the search and on simulated nodes. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { fileWith, folder, invariantsWith, lab, removeFolder } from './play.ts';
@@ -63,4 +63,53 @@ test.serial('lab replay takes the saved findings of the search and of nodes, and
   t.like(await replay('search/cases/cut-raises-term.json'), { code: 1 });
   t.like(await replay('sim/transcripts/no-dedup.json'), { code: 1 });
   await t.throwsAsync(replay('fixtures/one-order.yaml'), { message: /is no finding/ });
+});
+
+for (const [target, flags] of Object.entries(TARGETS)) {
+  const play = (story: object) =>
+    lab('run', fileWith({ setup: 'one-pod.yaml', exhaustive: { lag: 0 }, ...story }), ...flags);
+
+  test.serial(`${target}: null in a manifest removes a field that another step has set`, async (t) => {
+    const manifest = readFileSync(join(folder, 'one-pod.yaml'), 'utf8').replace(
+      '{ name: web }',
+      '{ name: web, labels: { a: null } }',
+    );
+    const story = [
+      { patch: 'deploy/web', with: { metadata: { labels: { a: 'b' } } } },
+      { apply: fileWith(manifest) },
+      { wait: 'deploy/web', until: { metadata: { labels: { a: null } } } },
+    ];
+    t.regex((await play({ story })).text, /^✔/);
+  });
+
+  test.serial(`${target}: a wait is not met by the status from before the step`, async (t) => {
+    t.timeout(300_000);
+    const story = [
+      { scale: 'deploy/web', replicas: 0 },
+      {
+        wait: 'deploy/web',
+        until: { spec: { replicas: 0 }, status: { observedGeneration: 1 } },
+        ...(target === 'simulator' && { timeout: '2s' }),
+      },
+    ];
+    t.regex((await play({ story })).text, /^✘ .*waits: /);
+  });
+
+  test.serial(`${target}: a finding is not gone because its invariant is`, async (t) => {
+    const invariants = invariantsWith('none: ({ pods }) => pods.length === 0');
+    const { finding } = await play({ invariants });
+    writeFileSync(invariants, 'export default { other: () => true };');
+    t.regex((await lab('replay', finding)).text, /^\? .*'none'/);
+  });
+}
+
+test.serial('fewer faults than the file asks for, and a wait for a misspelt deletion, do not pass', async (t) => {
+  t.regex(
+    (await lab('run', fileWith({ setup: 'service.yaml', faults: { 'lost-node': 2 }, exhaustive: { lag: 0 } }))).text,
+    /not judged: only 1 lost node/,
+  );
+  await t.throwsAsync(
+    lab('run', fileWith({ setup: 'one-pod.yaml', story: [{ wait: 'deploy/wbe', until: 'deleted' }] })),
+    { message: /check its name/ },
+  );
 });
