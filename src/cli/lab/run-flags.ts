@@ -96,6 +96,7 @@ export const REPLAY_FLAGS = {
   },
   rules: { type: 'string', value: 'FILE', meaning: 'for a finding of sim --search: try these rules instead' },
   core: { type: 'string', value: 'CORE', meaning: 'for a finding of sim --search: try this core instead' },
+  hold: { type: 'boolean', meaning: 'for a crash state: start the Pod on it, and leave it to you until Ctrl-C' },
   seeds: STORY_FLAGS.seeds,
   workers: MEASUREMENT_FLAGS.workers,
   data: MEASUREMENT_FLAGS.data,
