@@ -5,8 +5,9 @@
 import type { Container } from '#src/api/objects/container.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { PRIVATE_NAME } from '../class/entrance.ts';
+import { reachOfBalancerAnnotations } from './balancer-annotations.ts';
 import { commaListOf } from './export.ts';
-import { asksForInternalBalancer, type Reach } from './reach.ts';
+import type { Reach } from './reach.ts';
 
 export interface ControllerAddress {
   /** As `--public` and `--private` name it: `service/NAME`, `host` or `host/IP`. */
@@ -19,6 +20,8 @@ export interface ControllerAddress {
   /** The clients that it admits; empty for all. */
   sourceRanges: string[];
 }
+
+const SOURCE_RANGES_ANNOTATION = 'service.beta.kubernetes.io/load-balancer-source-ranges';
 
 export const HOST_ADDRESS_NAME = 'host';
 export const isWebPort = (port: number | undefined): boolean => port === 80 || port === 443;
@@ -49,7 +52,7 @@ export function findControllerAddresses(
     const seems = apparentReachOf(service);
     const ranges = spec.loadBalancerSourceRanges?.length
       ? spec.loadBalancerSourceRanges
-      : commaListOf(metadata.annotations?.['service.beta.kubernetes.io/load-balancer-source-ranges']);
+      : commaListOf(metadata.annotations?.[SOURCE_RANGES_ANNOTATION]);
     return {
       name: `service/${metadata.name}`,
       seems,
@@ -69,11 +72,17 @@ export function findControllerAddresses(
 
 function apparentReachOf({ metadata: { name = '', annotations = {} }, spec = {} }: Service): Reach {
   const { type, loadBalancerClass } = spec;
-  if (asksForInternalBalancer(annotations) || PRIVATE_NAME.test(loadBalancerClass ?? '')) return 'private';
-  const pools = Object.entries(annotations).flatMap(([key, value]) => (key.endsWith('pool') ? value : []));
+  const { [SOURCE_RANGES_ANNOTATION]: _readAsSourceRanges, ...others } = annotations;
+  const annotated = reachOfBalancerAnnotations(others);
+  // Tailscale adds a way in, and takes none away.
+  const isOnlyInTailnet =
+    annotations['tailscale.com/expose'] === 'true' &&
+    (type ?? 'ClusterIP') === 'ClusterIP' &&
+    !spec.externalIPs?.length;
+  if (annotated === 'private' || isOnlyInTailnet || PRIVATE_NAME.test(loadBalancerClass ?? '')) return 'private';
   const isPlain =
     type === 'LoadBalancer' && (loadBalancerClass === undefined || PLAIN_BALANCER_CLASS.test(loadBalancerClass));
-  return isPlain && ![name, ...pools].some((one) => PRIVATE_NAME.test(one)) ? 'public' : 'unclear';
+  return isPlain && !PRIVATE_NAME.test(name) ? annotated : 'unclear';
 }
 
 /** Leaves out the Services for webhooks and metrics: one inside the cluster counts only if there is no other way in. */

@@ -10,9 +10,16 @@ import { type ClusterExport, exportedTitleOf } from './export.ts';
 
 type PolicyRule = NonNullable<NonNullable<NetworkPolicy['spec']>['ingress']>[number];
 
-/** Returns the title of a policy if one of the ports that visitors use is not open to everybody. */
+/** Returns the title of a policy if one of the ports that visitors use may not be open to everybody. */
 export function findPolicyThatLimitsVisitors(workload: ControllerWorkload, cluster: ClusterExport): string | undefined {
   const { object, podLabels, container, addresses } = workload;
+  // The rules of a network plugin's own policies are not read, so each that can select the controller counts.
+  const unread = cluster.all.find(
+    ({ kind = '', metadata }) =>
+      /.NetworkPolicy$/.test(kind) &&
+      (/Cluster|Global|Admin/.test(kind) || metadata?.namespace === object.metadata?.namespace),
+  );
+  if (unread !== undefined) return exportedTitleOf(unread);
   const policies = cluster
     .ofKind<NetworkPolicy>('NetworkPolicy')
     .filter(

@@ -246,7 +246,7 @@ function controllerOf(old: IngressClass, parts: ControllerParts): OldController 
   const policy = workload && findPolicyThatLimitsVisitors(workload, parts.cluster);
   if (policy !== undefined)
     unknowns.push(
-      `who reached ${workload?.title}: ${policy} admits only some clients, so its class is written as private`,
+      `who reached ${workload?.title}: ${policy} may admit only some clients, so its class is written as private`,
     );
   const isPrivate = reach !== 'public' || policy !== undefined;
 

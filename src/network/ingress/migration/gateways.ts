@@ -21,6 +21,7 @@ import { closedRulesOf } from '../gateway/rules.ts';
 import { buildGatewayRoutingTable } from '../gateway/table.ts';
 import type { CompiledRoutePattern } from '../match.ts';
 import type { RoutingTable } from '../route.ts';
+import { reachOfBalancerAnnotations } from './balancer-annotations.ts';
 import {
   type ClusterExport,
   type ExportedObject,
@@ -41,14 +42,7 @@ import {
   urlOfSample,
 } from './new-side.ts';
 import { withAnnotations, withoutClusterState } from './plan.ts';
-import {
-  ADDRESS_PLACEHOLDER,
-  asksForInternalBalancer,
-  type Reach,
-  type ReachChoices,
-  reachesOf,
-  unclearReachMessage,
-} from './reach.ts';
+import { ADDRESS_PLACEHOLDER, type Reach, type ReachChoices, reachesOf, unclearReachMessage } from './reach.ts';
 
 export const GATEWAY_ROUTE_KINDS = ['HTTPRoute', 'GRPCRoute', 'TLSRoute', 'TCPRoute', 'UDPRoute'];
 
@@ -82,8 +76,9 @@ export function moveGateways(cluster: ClusterExport, options: GatewayMoveOptions
   const reaches = reachesOf(
     all.map(({ metadata, spec }) => ({
       name: metadata.name ?? '',
-      isDoubtful: spec.addresses !== undefined,
-      seemsPrivate: asksForInternalBalancer(spec.infrastructure?.annotations),
+      isDoubtful:
+        spec.addresses !== undefined || reachOfBalancerAnnotations(spec.infrastructure?.annotations) === 'unclear',
+      seemsPrivate: reachOfBalancerAnnotations(spec.infrastructure?.annotations) === 'private',
     })),
     options,
   );

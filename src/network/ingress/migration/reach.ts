@@ -46,12 +46,3 @@ export function reachesOf(all: readonly ReachEvidence[], choices: ReachChoices):
 
 export const unclearReachMessage = (kind: string, name: string): string =>
   `whether ${kind} ${name} was for everybody: say --public ${name} or --private ${name}`;
-
-/** Whether the annotations of a Service ask a cloud for a load balancer in the private network. */
-export const asksForInternalBalancer = (annotations: Readonly<Record<string, string>> = {}): boolean =>
-  Object.entries(annotations).some(
-    ([key, value]) =>
-      /load-?balancer|metallb|tailscale/.test(key) &&
-      value !== 'false' &&
-      /internal|private|tailscale/i.test(`${key}=${value}`),
-  );

@@ -245,11 +245,18 @@ export const isForbiddenLink = ({ name, namespace }: Fields, home: string, setti
   !settings.isOn('providers.kubernetescrd.allowcrossnamespace') &&
   ((namespace || home) !== home || textOf(name)?.endsWith('@kubernetescrd') === true);
 
+/** Without one, Traefik may refuse the middleware, and with it the route. */
+const NEED_A_VALUE = ['headers', 'addPrefix', 'stripPrefix', 'redirectScheme'];
+const isSet = (value: unknown): boolean =>
+  typeof value === 'object' ? Object.keys(value ?? {}).length > 0 : Boolean(value);
+
 function behaviorOfType(title: string, [name, given]: [string, unknown], around: Around): OldBehavior {
   const type = MIDDLEWARE_TYPES.get(name);
   if (type === undefined)
     return { loss: `${title} (${name}) has no counterpart, and may keep visitors out`, protection: 'unknown' };
   const fields = recordOf(given);
+  if (NEED_A_VALUE.includes(name) && !Object.values(fields).some(isSet))
+    return unknownBehavior(`whether Traefik accepted ${title}: its ${name} sets nothing`);
   const others = otherFieldsOf(fields, type.fields ?? []);
   const translated = others.length > 0 ? `${others.join(', ')} has no counterpart` : type.translate?.(fields, around);
   const protection = type.protection && { protection: type.protection };

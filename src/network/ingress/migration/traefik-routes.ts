@@ -308,10 +308,10 @@ export function routesOfTraefikIngress(ingress: Ingress, around: TraefikSurround
     (key) => key.startsWith(TRAEFIK_PREFIX) && !ROUTER_ANNOTATIONS.test(key),
   );
   const doubts = others.length === 0 ? [] : [unknown(`what ${others.join(', ')} does`)];
-  if (!/^-?\d+$/.test(router('priority') ?? '0') || !/^(?:true|false)$/.test(router('tls') ?? 'true'))
+  if (!ROUTE_VALUES.priority.test(router('priority') ?? '0') || !/^(?:true|false)$/.test(router('tls') ?? 'true'))
     doubts.push(
       unknown(
-        'whether Traefik could read its annotations: router.priority must be a number, and router.tls true or false',
+        'whether Traefik could read its annotations: router.priority must be a number of at most 15 digits, and router.tls true or false',
       ),
     );
   const parts = routerPartsOf(options, namespace, around);
@@ -373,6 +373,19 @@ const SERVICE_FIELDS = [
   'passHostHeader',
 ];
 
+/** The values that every release accepts, and that mean the same here. */
+const SERVICE_VALUES = { scheme: /^(?:https?|h2c)$/, strategy: /^RoundRobin$/, weight: /^[1-9]\d{0,8}$/ };
+const ROUTE_VALUES = { priority: /^-?\d{1,15}$/, syntax: /^v[23]$/ };
+
+/** A value that Traefik refuses takes the route with it, so a route with one that is not understood stays closed. */
+const doubtsOfValues = (fields: Record<string, unknown>, understood: Record<string, RegExp>): OldBehavior[] =>
+  Object.entries(understood)
+    .filter(([name, pattern]) => (fields[name] ?? '') !== '' && !pattern.test(textOf(fields[name]) ?? ''))
+    .map(([name]) => ({
+      ...unknown(`whether Traefik accepted ${name}: ${JSON.stringify(fields[name])}`),
+      protection: 'unknown',
+    }));
+
 /** Returns the backend of an IngressRoute's route, if an Ingress can have it, with what Traefik does on the way there. */
 function backendOfRoute(
   services: unknown,
@@ -391,6 +404,7 @@ function backendOfRoute(
   const others = [...otherFieldsOf(service, SERVICE_FIELDS), ...(passHostHeader === false ? ['passHostHeader'] : [])];
   const behaviors = backendBehaviorsOf(backend, namespace, around, { provider: 'crd', scheme });
   if (others.length > 0) behaviors.push(unknown(`what ${others.join(', ')} of its Service does`));
+  behaviors.push(...doubtsOfValues(service, SERVICE_VALUES));
   if (scheme !== undefined)
     behaviors.push(
       way({ 'backend-protocol': scheme === 'h2c' ? 'GRPC' : scheme.toUpperCase() }, `the Pod does not get ${scheme}`),
@@ -437,7 +451,7 @@ export function routesOfIngressRoute(site: ExportedObject, around: TraefikSurrou
       ...otherFieldsOf(spec, ['routes', 'entryPoints', 'tls', 'ingressClassName']),
       ...otherFieldsOf(route, ['kind', 'match', 'middlewares', 'services', 'priority', 'syntax', 'observability']),
     ];
-    const more: OldBehavior[] = [...behaviors];
+    const more: OldBehavior[] = [...behaviors, ...doubtsOfValues(route, ROUTE_VALUES)];
     if (others.length > 0) more.push({ ...unknown(`what ${others.join(', ')} does`), protection: 'unknown' });
     if ([...links, ...recordsOf(tls['options'])].some((link) => isForbiddenLink(link, namespace, around.settings)))
       more.push(refusedByTraefik('it names a Middleware or TLSOption of another namespace'));

@@ -4,13 +4,23 @@ import type { KubeObject } from '#src/api/object.ts';
 import { checkMigration, listReachNames } from '#src/network/ingress/migration/old-cluster.ts';
 import type { ReachChoices } from '#src/network/ingress/migration/reach.ts';
 import { ingressAt } from '#test/support/ingress-objects.ts';
-import { K3S_TRAEFIK_FLAGS, k3sTraefik, ROUTER, serviceOf, traefikService } from '#test/support/k3s-objects.ts';
+import {
+  K3S_TRAEFIK_FLAGS,
+  k3sTraefik,
+  objectOf,
+  ROUTER,
+  serviceOf,
+  traefikService,
+} from '#test/support/k3s-objects.ts';
 
 const FLAGS = [...K3S_TRAEFIK_FLAGS, '--entryPoints.side.address=:9443', '--entryPoints.side.http.tls=true'];
 const WEB = { 80: 8000, 443: 8443 };
 const MAIN = traefikService('traefik', WEB);
 const second = (spec = {}): KubeObject => traefikService('second', { 80: 8000, 443: 9443 }, spec);
 const only = (spec: object): KubeObject[] => [traefikService('traefik', WEB, spec)];
+const annotated = (key: string): KubeObject[] => [
+  { ...MAIN, metadata: { ...MAIN.metadata, annotations: { [key]: 'true' } } },
+];
 const SIDE_IS_PRIVATE = { privateNames: ['side'] };
 
 const clusterWith = (services: KubeObject[]): KubeObject[] => [
@@ -74,6 +84,21 @@ const cases: [title: string, services: KubeObject[], choices: ReachChoices, outc
   ['only an unknown balancer', only({ loadBalancerClass: 'example.com/mesh' }), {}, UNKNOWN],
   ['only a ClusterIP', only({ type: 'ClusterIP' }), {}, UNKNOWN],
   ['only a ClusterIP and a public class', only({ type: 'ClusterIP' }), { publicNames: ['traefik'] }, APART],
+  [
+    'a balancer without a public network',
+    annotated('load-balancer.hetzner.cloud/disable-public-network'),
+    {},
+    'same private, same private',
+  ],
+  ['a balancer that reaches its targets privately', annotated('load-balancer.hetzner.cloud/use-private-ip'), {}, APART],
+  ['a balancer that is also in a tailnet', annotated('tailscale.com/expose'), {}, APART],
+  ['an unknown annotation of the balancer', annotated('example.com/allow-rules'), {}, UNKNOWN],
+  [
+    "a network plugin's policy",
+    [MAIN, objectOf('cilium.io/v2', 'CiliumNetworkPolicy', 'kube-system/lan')],
+    {},
+    UNKNOWN,
+  ],
   ['only a NodePort', only({ type: 'NodePort' }), {}, UNKNOWN],
 ];
 for (const [title, services, choices, outcome] of cases)
