@@ -1,5 +1,5 @@
 /** What each server publishes on its Node about the sites' address, and which server follows from that as its holder. Pure. */
-import { isNodeUnfitForTraffic } from '#src/api/node-problems.ts';
+import { isNodeUnfitForTraffic, nodeProblemsOf } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { isIpv4 } from '#src/base/ip-numbers.ts';
 import { chooseHostToAnnounceIp } from '../announcements.ts';
@@ -94,7 +94,9 @@ export function siteAddressHolder(servers: readonly SiteAddressServer[]): SiteAd
 export function chooseSiteAddressServer(servers: readonly SiteAddressServer[]): string | undefined {
   const able = servers.filter(canTakeSiteAddress);
   const healthy = able.filter(({ node }) => isNodeReadyAndReachable(node) && !isNodeUnfitForTraffic(node));
-  const best = healthy.length > 0 ? healthy : able;
+  // A broken path between two machines blocks neither as a whole, but the holder must reach the Pods of all.
+  const connected = healthy.filter(({ node }) => !nodeProblemsOf(node).some(({ part }) => part === 'pod-routes'));
+  const best = [connected, healthy].find(({ length }) => length > 0) ?? able;
   const claimant = siteAddressClaimant(servers);
   if (claimant !== undefined && best.includes(claimant)) return claimant.name;
   if (best[0] !== undefined)
