@@ -145,10 +145,12 @@ class NodesRun {
     const select = 'target' in step ? await this.#player.selectorOf(step) : undefined;
     // A controller may still have to create the object.
     if (select !== undefined) await this.#until(() => select().length > 0, this.#patienceMs());
-    // No rollout is to blame for the Pods that the user takes away, or that go with their ReplicaSet, node or namespace.
+    // No rollout is to blame for the Pods that the user takes away or orphans, or that go with their ReplicaSet, node or namespace.
     const hit = select?.() ?? [];
     const takesMany = hit.some(
-      ({ kind }) => kind === 'ReplicaSet' || (step.do === 'delete' && ['Node', 'Namespace'].includes(kind)),
+      ({ kind }) =>
+        kind === 'ReplicaSet' ||
+        (step.do === 'delete' && (step.cascade === 'orphan' || ['Node', 'Namespace'].includes(kind))),
     );
     const disturbs = (takesMany ? [...this.#recorder.cluster.objects.values()] : hit).filter(
       ({ kind }) => kind === 'Pod',

@@ -17,7 +17,13 @@ export interface ObservedObject {
   kind: string;
   metadata: ObjectMeta & { name: string; uid: string };
   spec?: { nodeName?: string; containers?: { name: string; image: string }[] };
-  status?: { phase?: string; podIP?: string; startTime?: string; conditions?: ConditionLike[] };
+  status?: {
+    phase?: string;
+    podIP?: string;
+    startTime?: string;
+    conditions?: ConditionLike[];
+    containerStatuses?: { restartCount?: number }[];
+  };
 }
 
 export type ObservedObjectListener<T> = (object: T, isGone: boolean) => void;
@@ -215,7 +221,7 @@ function statusOf(pod: ObservedObject, { state, ip, now }: { state: string; ip: 
     const before = pod.status?.conditions?.find((one) => one.type === type && one.status === status);
     return { type, status, lastTransitionTime: before?.lastTransitionTime ?? now };
   };
-  const restartCount = what === 'restarts' ? Number(number) : 0;
+  const restartCount = what === 'restarts' ? Number(number) : (pod.status?.containerStatuses?.[0]?.restartCount ?? 0);
   return {
     phase: { nopull: 'Pending', exit: number === '0' ? 'Succeeded' : 'Failed' }[what] ?? 'Running',
     podIP: ip,
