@@ -133,6 +133,7 @@ export const RENAMED_MODULES: Readonly<Record<string, readonly string[]>> = {
   'src/drivers/docker/single-container-pods.ts': ['src/drivers/docker/sandboxless-pods.ts'],
   'src/drivers/docker/single-container-specs.ts': ['src/drivers/docker/sandboxless-specs.ts'],
   'src/drivers/docker/single-containers.ts': ['src/drivers/docker/sandboxless-containers.ts'],
+  'src/cli/commands/status-tunnels.ts': ['src/cli/commands/status-network.ts'],
   'src/kubelet/figures.ts': ['src/kubelet/metric-values.ts'],
   'src/lab/lab.ts': ['src/lab/campaign.ts', 'src/lab/read.ts', 'src/lab/report.ts'],
   'src/lab/sim/lab/rollouts.ts': ['src/lab/simulated/deployment.ts'],
@@ -154,6 +155,8 @@ export const MODULES_MOVED_TO_TESTS: Readonly<Record<string, string>> = {
 /** Internal modules whose code is gone. Their paths do not resolve. */
 export const DELETED_MODULES: readonly string[] = [
   'src/lab/controllers/junit.ts',
+  'src/drivers/kill-pods.ts',
+  'src/volumes/process/orphaned-pods.ts',
   'src/drivers/volume-write-thread.ts',
   'actors/container/stepper.ts',
   'actors/unstarted-scope.ts',

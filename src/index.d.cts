@@ -18,7 +18,16 @@ export interface ClusterOptions {
 }
 
 /** `delay` is the former name of `slow-link`. */
-export type FaultKind = 'power' | 'kill' | 'pause' | 'isolate' | 'slow-link' | 'delay' | 'slow-disk' | 'full-disk' | 'disk-errors';
+export type FaultKind =
+  | 'power'
+  | 'kill'
+  | 'pause'
+  | 'isolate'
+  | 'slow-link'
+  | 'delay'
+  | 'slow-disk'
+  | 'full-disk'
+  | 'disk-errors';
 
 /** The flags of `kontiki fault`. See docs/fault-experiments.md. */
 export interface FaultOptions {

@@ -539,6 +539,11 @@ $ kontiki lab pack results.json
 experiment.tar.gz has 2 files and 16 runs; elsewhere: kontiki lab verify experiment.tar.gz
 $ kontiki lab verify experiment.tar.gz
 ✔ 16 of 16 runs are equal to the last event
+$ kontiki lab replay findings/rollout-exhaustive-fewPods.json
+✘ findings/rollout-exhaustive-fewPods.json: fewPods: there are 4 Pods
+…
+$ kontiki lab schema
+{"$schema":"http://json-schema.org/draft-07/schema#", …
 $ kontiki lab course
 EXERCISE    WHAT
 elections   a new leader sooner, and no needless elections
