@@ -20,7 +20,7 @@ function fileWith(content: string | Buffer): string {
 }
 
 const SETTINGS = '# Köln\nname: a\ntimes:\n  podEvictionMs: 300000\n';
-const EXPERIMENT = '# Köln\nname: a\nquestion: Wie groß?\nload:\n  valueBytes: 300000\n';
+const EXPERIMENT = '# Köln\nname: a\nquestion: Wie groß?\nload:\n  { writers: 1, valueBytes: 300000 }\n';
 const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
 
 const SAME: Record<string, (text: string) => string | Buffer> = {
