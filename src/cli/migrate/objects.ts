@@ -61,6 +61,10 @@ export class ExportedObjects {
     const [group = '', version] = (textOf(value['apiVersion']) ?? '').split('/');
     const isNamesake =
       version !== undefined && !ADD_ON_KINDS.test(kind) && group.includes('.') && !group.endsWith('.k8s.io');
+    if (isNamesake && kind === 'NetworkPolicy')
+      return void this.unread.push(
+        `${where} is a NetworkPolicy of ${group}; check whether it kept visitors from the old controller`,
+      );
     if (isNamesake || !CHECKED_KINDS.test(kind)) {
       const name = isNamesake ? `${kind}.${group}` : kind;
       return void this.otherKinds.set(name, (this.otherKinds.get(name) ?? 0) + 1);

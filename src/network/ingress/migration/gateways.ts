@@ -71,13 +71,26 @@ const classOf = (cluster: ClusterExport, { spec }: Gateway): GatewayClass | unde
 /** Traefik's listeners name the ports of its container. */
 const TRAEFIK_PORTS: Readonly<Record<number, number>> = { 8000: 80, 8443: 443 };
 
+const UNDERSTOOD_CONTROLLERS = /envoyproxy|kontiki/;
+
+/** Such settings may have put the Gateway behind an internal load balancer. */
+function hasUnreadSettings(cluster: ClusterExport, gateway: Gateway): boolean {
+  const { controllerName = '', parametersRef } = classOf(cluster, gateway)?.spec ?? {};
+  return (
+    !UNDERSTOOD_CONTROLLERS.test(controllerName) ||
+    (gateway.spec.infrastructure?.parametersRef ?? parametersRef) !== undefined
+  );
+}
+
 export function moveGateways(cluster: ClusterExport, options: GatewayMoveOptions): MovedGateways {
   const all = gatewaysOf(cluster);
   const reaches = reachesOf(
-    all.map(({ metadata, spec }) => ({
+    all.map(({ metadata, spec }, i) => ({
       name: metadata.name ?? '',
       isDoubtful:
-        spec.addresses !== undefined || reachOfBalancerAnnotations(spec.infrastructure?.annotations) === 'unclear',
+        spec.addresses !== undefined ||
+        hasUnreadSettings(cluster, all[i]!) ||
+        reachOfBalancerAnnotations(spec.infrastructure?.annotations) === 'unclear',
       seemsPrivate: reachOfBalancerAnnotations(spec.infrastructure?.annotations) === 'private',
     })),
     options,
@@ -246,7 +259,7 @@ function judgeSurroundings(
       ofClass?.spec.parametersRef;
     if (ofClass === undefined)
       findings.add(route, 'unknown', `the GatewayClass ${old.spec.gatewayClassName} was not found`);
-    else if (!/envoyproxy|kontiki/.test(ofClass.spec.controllerName))
+    else if (!UNDERSTOOD_CONTROLLERS.test(ofClass.spec.controllerName))
       findings.add(route, 'unknown', `the settings of the controller ${ofClass.spec.controllerName}`);
     else if (!isWritten && ofClass.spec.controllerName !== GATEWAY_CONTROLLER_NAME)
       findings.add(route, 'changed', `nothing serves it until its Gateway has gatewayClassName: kontiki`);
