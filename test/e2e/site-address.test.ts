@@ -1,7 +1,7 @@
 /** The sites' address on three machines, as a visitor outside them sees it: on a switch, and behind a provider's router. */
-import { execFile, execFileSync } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -132,17 +132,14 @@ async function createSites(t: ExecutionContext, options: MachinesOptions) {
   };
 }
 
-/** Pebble listens on loopback, so it runs beside the leader. It resolves every name to `address`. */
-async function orderCertificate(machines: Machines, address: string): Promise<void> {
-  const [, name] = await says(machines.all[0]!, 'status', /^leader (m\d)/);
-  const leader = machines.all.find((machine) => machine.name === name)!;
-  const file = `${leader.data}.pebble`;
-  await leader.exec(
-    'sh',
-    '-c',
-    `TMPDIR=/run ${process.execPath} test/support/pebble-alone.ts 80 ${address} > ${file} 2>&1 &`,
-  );
-  const [line] = await until('pebble', /^\{.*\}$/m, () => Promise.resolve(readFileSync(file, 'utf8')));
+/** Pebble runs where the visitor is, so whichever server leads can reach it. It resolves every name to `address`. */
+async function orderCertificate(t: ExecutionContext, machines: Machines, address: string): Promise<void> {
+  const program = [process.execPath, 'test/support/pebble-alone.ts', '80', address, VISITOR];
+  const pebble = spawn('nsenter', [`--net=${machines.outside}`, ...program], { stdio: ['ignore', 'pipe', 'inherit'] });
+  t.teardown(() => void pebble.kill());
+  let output = '';
+  pebble.stdout.on('data', (part: Buffer) => (output += part.toString()));
+  const [line] = await until('pebble', /^\{.*\}$/m, () => Promise.resolve(output));
   const { directory, authorityPem } = JSON.parse(line) as Record<string, string>;
   const spec = { certificates: { directory, agreeToTerms: true, authority: authorityPem } };
   await machines.kubectl('patch', 'settings', 'cluster', '--type=merge', '-p', JSON.stringify({ spec }));
@@ -187,7 +184,7 @@ test("the sites' address serves only public sites, and survives a pulled cable, 
   );
   const losses = JSON.parse(await get('--raw', '/ui/api/losses')) as NodeLossEffect[];
   t.deepEqual(losses.find(({ node }) => node === first.name)?.addresses, { dying: [first.ip], moving: [address] });
-  await orderCertificate(machines, address);
+  await orderCertificate(t, machines, address);
 
   first.setCable('down');
   await answers('shop', address);

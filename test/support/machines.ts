@@ -146,6 +146,7 @@ async function makeMachines(options: MachinesOptions, turn: DataplaneLock): Prom
     void execFileSync('ip', ['netns', 'exec', lan, findProgram('nft') ?? 'nft', '-f', '-'], { input: text });
 
   ip('netns', 'add', lan);
+  ip('-n', lan, 'link', 'set', 'lo', 'up');
   ip('-n', lan, 'link', 'add', 'br0', 'type', 'bridge');
   ip('-n', lan, 'address', 'add', '10.99.0.254/24', 'dev', 'br0');
   ip('-n', lan, 'link', 'set', 'br0', 'up');

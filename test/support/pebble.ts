@@ -1,6 +1,6 @@
 /**
- * Starts Debian's pebble, an ACME certificate authority for tests. It and all names that it validates are on loopback,
- * so no request leaves the machine.
+ * Starts Debian's pebble, an ACME certificate authority for tests. It and all names that it validates are on loopback
+ * or in the test's own network namespaces, so no request leaves the machine.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -25,14 +25,19 @@ export interface Pebble {
   stop: () => Promise<void>;
 }
 
-/**
- * Starts pebble. It requests challenges at `httpPort`, and every name resolves to `address`. With `externalAccounts`,
- * it accepts only those accounts and their keys.
- */
+export interface PebbleOptions {
+  /** The address to which every name resolves. */
+  address?: string;
+  /** The address at which pebble listens. */
+  host?: string;
+  /** If set, it accepts only these accounts and their keys. */
+  externalAccounts?: Record<string, string> | undefined;
+}
+
+/** Starts pebble. It requests challenges at `httpPort`. */
 export async function startPebble(
   httpPort: number,
-  address = HOST,
-  externalAccounts?: Record<string, string>,
+  { address = HOST, host = HOST, externalAccounts }: PebbleOptions = {},
 ): Promise<Pebble> {
   const directory = mkdtempSync(join(tmpdir(), `${PREFIX}${process.pid}-pebble-`));
   const crypto = createCrypto();
@@ -42,7 +47,7 @@ export async function startPebble(
     publicKeyPem,
     commonName: 'localhost',
     dnsNames: ['localhost'],
-    ipAddresses: [HOST],
+    ipAddresses: [host],
     usages: ['server'],
     validityDays: 1,
   });
@@ -51,7 +56,7 @@ export async function startPebble(
   writeFileSync(files.certificate, certificate);
   writeFileSync(files.privateKey, privateKeyPem);
   const pebble = {
-    listenAddress: `${HOST}:${port}`,
+    listenAddress: `${host}:${port}`,
     managementListenAddress: `${HOST}:${managementPort}`,
     httpPort,
     tlsPort,
@@ -78,7 +83,7 @@ export async function startPebble(
   child.once('exit', () => listens.reject(new Error(`pebble ended: ${said}`)));
   await listens.promise;
   return {
-    directory: `https://${HOST}:${port}/dir`,
+    directory: `https://${host}:${port}/dir`,
     authorityPem: authority.certificatePem,
     async stop() {
       const ended = once(child, 'exit');

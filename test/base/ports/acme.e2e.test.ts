@@ -110,7 +110,7 @@ withPebble(
   'ACME: an authority that requires external account binding accepts only an account with its key',
   async (t) => {
     const key = Buffer.from('a key of thirty-two bytes, always').toString('base64url');
-    const pebble = await startPebble(80, '127.0.0.1', { customer: key });
+    const pebble = await startPebble(80, { externalAccounts: { customer: key } });
     t.teardown(() => pebble.stop());
     const { privateKeyPem } = await createCrypto().generateKeyPair();
     const { directory, authorityPem } = pebble;
