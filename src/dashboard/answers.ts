@@ -98,6 +98,8 @@ export interface SiteRule {
   visit?: SiteVisit;
   /** The sites' address, if the rule is served there. */
   siteAddress?: string;
+  /** Set if the other servers have tried that address, and have never connected. */
+  isSiteAddressUnconfirmed?: true;
   /** Its addresses that no machine serves. Visits do not pass through an address, so they may work all the same. */
   deadAddresses?: string[];
 }

@@ -276,3 +276,32 @@ test("a provider routes the sites' address where the command says, and a command
   await answers('shop', address);
   t.not(await holder(first), first);
 });
+
+test("the sites' address leaves a server whose own firewall closes it, and no site works while all do", async (t) => {
+  const address = '10.99.0.100';
+  const { machines, answers, holder } = await createSites(t, {
+    isOneSubnet: true,
+    firstSettings: { network: { siteAddress: address } },
+  });
+  const close = async (machine: Machine): Promise<void> => {
+    const rules = 'table inet own { chain input { type filter hook input priority 0; tcp dport 80 drop; }; }';
+    t.is((await machine.exec('nft', rules)).code, 0);
+  };
+  await answers('shop', address);
+  const first = await holder();
+  await until('the claims', new RegExp(`"${first.name}":true`), async () => {
+    const annotations = 'jsonpath={.items[*].metadata.annotations.kontiki/site-address}';
+    return (await machines.kubectl('get', 'nodes', '-o', annotations)).stdout;
+  });
+  await close(first);
+  await holder(first);
+  await answers('shop', address);
+
+  for (const machine of machines.all) if (machine !== first) await close(machine);
+  await says(first, 'status', /^PROBLEM m\d: .*can no longer connect to the sites' address/m);
+  await says(first, 'why ingress/shop', /not served at 10.99.0.100/);
+  await says(first, 'net why http://shop.example/', /does not pass: the other servers can no longer connect/);
+  for (const machine of machines.all) await machine.exec('nft', 'delete table inet own');
+  await answers('shop', address);
+  await says(first, 'net why http://shop.example/', /^passes/m);
+});

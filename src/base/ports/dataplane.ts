@@ -321,7 +321,7 @@ export interface SiteAddressCommand {
   timeoutMs: number;
 }
 
-/** The two ways to bring the sites' address to this machine: on the local network, and through a provider. */
+/** Brings the sites' address to this machine, on the local network or through a provider, and probes it on another. */
 export interface SiteAddressAnnouncer {
   /**
    * Holds the address as `announce` does, and admits only these ports at it. The neighbours are told only with `isAttracting`.
@@ -330,6 +330,8 @@ export interface SiteAddressAnnouncer {
   hold(address: { ip: string; ports: SiteAddressPorts; isAttracting: boolean }): Promise<void>;
   /** It is cheap when nothing is held. */
   release(): Promise<void>;
+  /** Opens a TCP connection and closes it. An address that this machine has is `local`, and is not tried. */
+  connect(this: void, to: { ip: string; port: number }, timeoutMs: number): Promise<'connected' | 'failed' | 'local'>;
   /** Runs the command once. It is killed with its children at its timeout, or by `signal`. Rejects unless it exits with 0. */
   route(
     this: void,

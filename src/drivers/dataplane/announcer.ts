@@ -7,6 +7,7 @@ import { networkInterfaces } from 'node:os';
 import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork, SiteAddressAnnouncer, SiteAddressPorts } from '#src/base/ports/dataplane.ts';
+import { createProber } from '../probes/probes.ts';
 import { runSystemCommand } from '../system/commands.ts';
 import { runSiteAddressCommand } from './address-command.ts';
 import { announceToNeighbours } from './arp.ts';
@@ -152,6 +153,15 @@ export function createSiteAddressAnnouncer(
     },
     async release() {
       if (heldIn !== undefined) await announcer.apply(heldIn, []);
+    },
+    async connect({ ip, port }, timeoutMs) {
+      if (Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === ip))) return 'local';
+      return await createProber()
+        .probe({ type: 'tcp', host: ip, port }, timeoutMs)
+        .then(
+          () => 'connected',
+          () => 'failed',
+        );
     },
     route: runSiteAddressCommand,
   };

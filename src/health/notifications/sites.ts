@@ -37,7 +37,7 @@ export class SurveyedSites {
 
   /**
    * Says what visitors of the sites, in a namespace or anywhere, notice of another problem. That the sites work is said only if
-   * a visit has just found each of them working, none of their addresses is dead, and no node has trouble at its entrance.
+   * a visit has just found each of them working, none of their addresses is dead or in doubt, and no node has trouble at its entrance.
    */
   describeVisitors(namespace: string | undefined, hasEntranceProblem: boolean): string | undefined {
     const sites = [...this.#sites.values()].filter(({ site }) => (namespace ?? site.namespace) === site.namespace);
@@ -48,6 +48,7 @@ export class SurveyedSites {
     const all = sites.flatMap(({ rules = [] }) => rules);
     const dead = new Set(all.flatMap(({ deadAddresses = [] }) => deadAddresses));
     if (dead.size > 0) return `Visitors who are sent to ${[...dead].join(' or ')} may get no answer.`;
+    if (all.some(({ isSiteAddressUnconfirmed }) => isSiteAddressUnconfirmed)) return undefined;
     if (hasEntranceProblem || sites.length === 0 || !sites.every(({ rules = [] }) => isUp(rules))) return undefined;
     // DNS may still point to a machine's own address, so the sentence names the one that it speaks for.
     const address = all[0]?.siteAddress;

@@ -12,7 +12,13 @@ import {
   GATEWAY_CONTROLLER_NAME,
 } from '#src/network/ingress/gateway/objects.ts';
 import type { IngressEntrance } from '#src/network/ingress/route.ts';
-import { serversBySiteAddress, siteAddressHolder } from '#src/network/site-address/claims.ts';
+import {
+  CLOSED_ADDRESS_REMEDY,
+  serversBySiteAddress,
+  siteAddressHolder,
+  type SiteAddressStanding,
+  siteAddressStanding,
+} from '#src/network/site-address/claims.ts';
 import { deadNodeAddressesOf } from '#src/network/site-address/losses.ts';
 import type { ObjectDiagnosis } from './finding.ts';
 import { buildTableForIngress } from './ingress-table.ts';
@@ -21,22 +27,25 @@ import { type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
 import { words } from './wording.ts';
 
 /**
- * Corrects the diagnosis of a site that answers at `entrances`. Without a holder of the sites' address it is down. The dead
- * address of a single machine is only noted, since a balancer or DNS may no longer send anybody there.
+ * Corrects the diagnosis of a site that answers at `entrances`. It is down if no server holds the sites' address, or if that
+ * has been closed. The dead address of a single machine is only noted, since a balancer or DNS may no longer send anybody there.
  */
 export async function withSiteAddresses(
   found: ObjectDiagnosis,
   entrances: readonly IngressEntrance[],
   system: ExplainerObjectReader,
 ): Promise<ObjectDiagnosis> {
-  const { moving, unheld, deadAddresses } = judgeAddresses(await listNodes(system), entrances);
-  const outage = { seen: `may get no answer at ${unheld}`, downtimeMs: 0, seenBy: 'objects' } as const;
+  const nodes = await listNodes(system);
+  const { moving, unheld, closed, neverReached, deadAddresses } = judgeAddresses(nodes, entrances);
+  const down = unheld ?? closed;
+  const outage = { seen: `may get no answer at ${down}`, downtimeMs: 0, seenBy: 'objects' } as const;
   const rules = found.site?.rules.map((rule) => ({
     ...rule,
     ...(moving[0] !== undefined && { siteAddress: moving[0] }),
+    ...(neverReached !== undefined && { isSiteAddressUnconfirmed: true as const }),
     ...(deadAddresses.length > 0 && { deadAddresses }),
     ...(rule.visit && deadAddresses.length > 0 && { visit: { ...rule.visit, deadAddresses } }),
-    ...(unheld !== undefined && { standing: 'down' as const, outage }),
+    ...(down !== undefined && { standing: 'down' as const, outage }),
   }));
   const site = found.site && rules && { site: { ...found.site, rules } };
   if (unheld !== undefined)
@@ -47,11 +56,25 @@ export async function withSiteAddresses(
       remedy: '`kontiki status` shows what keeps each server from taking it',
       problem: failure('AddressNotHeld', words`no server holds its address ${unheld}`, { isAgeUnknown: true }),
     };
-  const note =
-    deadAddresses.length > 0 && found.problem === undefined
-      ? `; the machine of ${deadAddresses.join(', ')} does not answer`
-      : '';
-  return { ...found, ...site, state: found.state + note };
+  if (closed !== undefined) {
+    const holder = siteAddressHolder(serversBySiteAddress(nodes).get(closed) ?? [])?.name ?? '';
+    const cause = words`the other servers can no longer connect to its address ${closed} on ${holder}`;
+    return {
+      ...site,
+      state: `not served at ${closed}`,
+      waitsFor: "a connection to the sites' address",
+      remedy: `${holder} holds it: ${CLOSED_ADDRESS_REMEDY}`,
+      problem: failure('AddressClosed', cause, { isAgeUnknown: true }),
+    };
+  }
+  if (found.problem !== undefined) return { ...found, ...site };
+  const notes = [
+    ...(deadAddresses.length > 0 ? [`the machine of ${deadAddresses.join(', ')} does not answer`] : []),
+    ...(neverReached === undefined
+      ? []
+      : [`no other server has ever connected to ${neverReached}, so it is unknown whether visitors can`]),
+  ];
+  return { ...found, ...site, state: [found.state, ...notes].join('; ') };
 }
 
 const listNodes = async (system: ExplainerObjectReader): Promise<readonly Node[]> =>
@@ -59,11 +82,12 @@ const listNodes = async (system: ExplainerObjectReader): Promise<readonly Node[]
 
 function judgeAddresses(nodes: readonly Node[], entrances: readonly IngressEntrance[]) {
   const moving = entrances.flatMap((entrance) => siteAddressesFor(nodes, entrance));
-  const unheld = moving.find((ip) => siteAddressHolder(serversBySiteAddress(nodes).get(ip) ?? []) === undefined);
-  const deadAddresses = [
-    ...new Set([unheld ?? [], ...entrances.map((entrance) => deadNodeAddressesOf(nodes, entrance))].flat()),
-  ];
-  return { moving, unheld, deadAddresses };
+  const addressThatIs = (standing: SiteAddressStanding): string | undefined =>
+    moving.find((ip) => siteAddressStanding(serversBySiteAddress(nodes).get(ip) ?? []) === standing);
+  const [unheld, closed] = [addressThatIs('unheld'), addressThatIs('closed')];
+  const ofNodes = entrances.map((entrance) => deadNodeAddressesOf(nodes, entrance));
+  const deadAddresses = [...new Set([unheld ?? [], closed ?? [], ...ofNodes].flat())];
+  return { moving, unheld, closed, neverReached: addressThatIs('neverReached'), deadAddresses };
 }
 
 /** For views that do not explain a site. Its entrance is looked up only while some address of the cluster is dead. */

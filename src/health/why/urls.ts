@@ -78,7 +78,12 @@ export function explainUrlRouting(url: URL, facts: UrlExplanationInputs): UrlRou
     const limit = `its class is private, and does not answer at the sites' address ${siteAddress.ip}`;
     if (match.ways.every((way) => way.siteAddress)) return ends(false, `404: ${limit}`);
     steps.push(limit);
-  } else if (siteAddress?.isHeld === false) return ends(false, `no server holds the sites' address ${siteAddress.ip}`);
+  } else if (siteAddress?.standing === 'unheld')
+    return ends(false, `no server holds the sites' address ${siteAddress.ip}`);
+  else if (siteAddress?.standing === 'closed')
+    return ends(false, `the other servers can no longer connect to the sites' address ${siteAddress.ip}`);
+  else if (siteAddress?.standing === 'neverReached')
+    steps.push(`no other server has ever connected to ${siteAddress.ip}, so it is unknown whether visitors can`);
 
   const closedOn = [...new Set(match.ways.flatMap((way) => way.closedOn ?? []))];
   const closure = `the firewall of node ${some(closedOn)} closes port ${match.ways[0]?.port}`;

@@ -7,7 +7,12 @@ import type { ConfigMap, Namespace, Secret } from '#src/api/objects/namespace.ts
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { isPortClosedByFirewall } from '../node-facts.ts';
-import { serversBySiteAddress, siteAddressHolder } from '../site-address/claims.ts';
+import {
+  serversBySiteAddress,
+  siteAddressHolder,
+  type SiteAddressStanding,
+  siteAddressStanding,
+} from '../site-address/claims.ts';
 import { INGRESS_PORTS_ANNOTATION, ingressStatusAddresses, listedIngressAddressesOf } from './announce.ts';
 import {
   GATEWAY_PORTS_ANNOTATION,
@@ -45,7 +50,7 @@ export interface IngressEntryPoint {
   /** The node whose firewall closes this port. */
   closedOn?: string;
   /** Set at the sites' address. */
-  siteAddress?: { ip: string; isHeld: boolean };
+  siteAddress?: { ip: string; standing: SiteAddressStanding };
 }
 
 /** The objects of Gateway API, and what they refer to. */
@@ -137,7 +142,7 @@ export function listIngressEntryPoints(
   };
   const moving = [...serversBySiteAddress(nodes)].flatMap(([ip, servers]) => {
     const holder = siteAddressHolder(servers);
-    const siteAddress = { ip, isHeld: holder !== undefined };
+    const siteAddress = { ip, standing: siteAddressStanding(servers) };
     return (holder ? [holder] : servers).flatMap(waysAt).map((way) => ({ ...way, siteAddress }));
   });
   return [...moving, ...places.flatMap(waysAt), ...own];

@@ -2,6 +2,7 @@
 import { isNodeUnfitForTraffic, nodeProblemsOf } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { chooseHostToAnnounceIp } from '../announcements.ts';
 import { isNodeReadyAndReachable, isNodeSilent, isServerNode } from '../node-facts.ts';
 
@@ -20,6 +21,9 @@ export const SITE_ADDRESS_OBSTACLES = {
   stopping: 'its node is stopping',
 } as const;
 
+export const CLOSED_ADDRESS_REMEDY =
+  "open ports 80 and 443 in that machine's firewall and in those before it, for the other servers too";
+
 export type SiteAddressObstacle = keyof typeof SITE_ADDRESS_OBSTACLES;
 
 /** A server is `taking` the address until it has announced it, and its command has succeeded. */
@@ -32,11 +36,20 @@ export interface SiteAddressClaim {
   epoch: number;
   /** Whether any server has held the address. Until then sites do not publish it, since external-dns would follow a typing error. */
   wasHeld: boolean;
+  /** For each other server, whether this one could connect to the address when that server last held it. */
+  probes: Record<string, boolean>;
+  /**
+   * Whether any server has ever connected to it. Until then a failed probe does not show that visitors fail: some providers
+   * do not route a floating IP between their own machines.
+   */
+  wasReached: boolean;
 }
 
 export interface SiteAddressServer extends SiteAddressClaim {
   name: string;
   node: Node;
+  /** What the other servers found when this one last held the address. It is `closed` only if none of them could connect. */
+  reach: 'open' | 'closed' | 'unknown';
 }
 
 /** An agent may write any annotation on its own Node, so only those of servers count. */
@@ -44,9 +57,10 @@ export function siteAddressClaimOf(node: Node): SiteAddressClaim | undefined {
   const text = node.metadata.annotations?.[SITE_ADDRESS_ANNOTATION];
   if (text === undefined || !isServerNode(node)) return undefined;
   try {
-    const { ip, state, epoch, wasHeld } = JSON.parse(text) as SiteAddressClaim;
+    const { ip, state, epoch, wasHeld, probes, wasReached } = JSON.parse(text) as SiteAddressClaim;
     const isState = isAble({ state }) || Object.hasOwn(SITE_ADDRESS_OBSTACLES, state);
-    return isState && isIpv4(ip) && Number.isSafeInteger(epoch) ? { ip, state, epoch, wasHeld } : undefined;
+    if (!isState || !isIpv4(ip) || !Number.isSafeInteger(epoch)) return undefined;
+    return { ip, state, epoch, wasHeld, probes: isRecord(probes) ? probes : {}, wasReached: wasReached === true };
   } catch {
     return undefined; // The annotation was corrupted by an edit; the node will write it again.
   }
@@ -54,9 +68,16 @@ export function siteAddressClaimOf(node: Node): SiteAddressClaim | undefined {
 
 /** Groups the servers by their address. There are several only while the setting differs between servers. */
 export function serversBySiteAddress(nodes: readonly Node[]): Map<string, SiteAddressServer[]> {
-  const servers = nodes.flatMap((node) => {
+  const claims = nodes.flatMap((node) => {
     const claim = siteAddressClaimOf(node);
     return claim === undefined ? [] : { ...claim, name: node.metadata.name ?? '', node };
+  });
+  const servers = claims.map((server): SiteAddressServer => {
+    // A silent server can no longer correct what it has found.
+    const results = claims
+      .filter(({ ip, node }) => ip === server.ip && !isNodeSilent(node))
+      .map(({ probes }) => probes[server.name]);
+    return { ...server, reach: results.includes(true) ? 'open' : results.includes(false) ? 'closed' : 'unknown' };
   });
   return Map.groupBy(
     servers.toSorted((a, b) => (a.name < b.name ? -1 : 1)),
@@ -88,11 +109,31 @@ export function siteAddressHolder(servers: readonly SiteAddressServer[]): SiteAd
 }
 
 /**
+ * What a visitor can expect at the address.
+ * - `closed`: the other servers once connected to it, and now cannot.
+ * - `neverReached`: they never could, on any holder. That may be a firewall, or only the way between the servers.
+ * - `held`: they can, or there is no result, as with a single server.
+ */
+export type SiteAddressStanding = 'unheld' | 'closed' | 'neverReached' | 'held';
+
+export function siteAddressStanding(servers: readonly SiteAddressServer[]): SiteAddressStanding {
+  const holder = siteAddressHolder(servers);
+  if (holder === undefined) return 'unheld';
+  if (holder.reach !== 'closed') return 'held';
+  return servers.some(({ wasReached }) => wasReached) ? 'closed' : 'neverReached';
+}
+
+/**
  * Returns the name of the server that should have the address. Every move cuts the visitors' connections, so the address stays
  * with a healthy claimant. If only servers with a failed command are left, they try in turn.
+ *
+ * A server's `reach` changes only while it holds the address. So an address that is closed everywhere visits each server once,
+ * and then stays: if only the probes are wrong, visitors lose no more than those few moves.
  */
 export function chooseSiteAddressServer(servers: readonly SiteAddressServer[]): string | undefined {
-  const able = servers.filter(canTakeSiteAddress);
+  const willing = servers.filter(canTakeSiteAddress);
+  const open = willing.filter(({ reach }) => reach !== 'closed');
+  const able = open.length > 0 ? open : willing;
   const healthy = able.filter(({ node }) => isNodeReadyAndReachable(node) && !isNodeUnfitForTraffic(node));
   // A broken path between two machines blocks neither as a whole, but the holder must reach the Pods of all.
   const connected = healthy.filter(({ node }) => !nodeProblemsOf(node).some(({ part }) => part === 'pod-routes'));
@@ -112,8 +153,10 @@ export function chooseSiteAddressServer(servers: readonly SiteAddressServer[]): 
 export const explainSiteAddressServers = (servers: readonly SiteAddressServer[]): string =>
   servers.map((server) => `${server.name}: ${reasonOf(server)}`).join('; ');
 
-function reasonOf({ node, state }: SiteAddressServer): string {
+function reasonOf({ node, state, reach }: SiteAddressServer): string {
   if (isNodeSilent(node)) return 'it does not answer';
   if (state === 'taking') return 'it is taking the address';
+  if (state === 'standby' && reach === 'closed')
+    return 'no other server could connect to the address when it last held it';
   return state === 'standby' || state === 'holding' ? 'it stands by' : SITE_ADDRESS_OBSTACLES[state];
 }

@@ -5,10 +5,12 @@ import type { IngressEntrance } from '../ingress/route.ts';
 import { isNodeSilent, isServerNode } from '../node-facts.ts';
 import {
   canTakeSiteAddress,
+  CLOSED_ADDRESS_REMEDY,
   explainSiteAddressServers,
   serversBySiteAddress,
   siteAddressHolder,
   type SiteAddressServer,
+  siteAddressStanding,
 } from './claims.ts';
 
 const nameOf = ({ metadata }: Node): string => metadata.name ?? '';
@@ -31,8 +33,13 @@ function addressesOnlyOn(
 export const deadNodeAddressesOf = (nodes: readonly Node[], entrance: IngressEntrance): string[] =>
   addressesOnlyOn(nodes, isNodeSilent, entrance);
 
+/** A server at which the address was closed still takes it as the last resort, but nobody should count on that. */
+function isSuccessor(server: SiteAddressServer, servers: readonly SiteAddressServer[]): boolean {
+  return canTakeSiteAddress(server) && !(server.reach === 'closed' && servers.some(({ wasReached }) => wasReached));
+}
+
 const successorsOf = (servers: readonly SiteAddressServer[], lost: string): string[] =>
-  servers.flatMap((server) => (server.name !== lost && canTakeSiteAddress(server) ? server.name : []));
+  servers.flatMap((server) => (server.name !== lost && isSuccessor(server, servers) ? server.name : []));
 
 /** `hasMajority`: whether the remaining voters could still agree on a successor. */
 export function addressEffectsOfLoss(
@@ -71,7 +78,12 @@ export function describeSiteAddresses(nodes: readonly Node[], seen: SeenMembers)
   const moving = [...serversBySiteAddress(nodes)].flatMap(([ip, servers]) => {
     const without = nodes.filter((node) => isServerNode(node) && !servers.some((one) => one.node === node)).map(nameOf);
     const unset = `${ip} is not set on ${without.join(', ')}: run 'kontiki up --address-for-sites ${ip}' there`;
-    return [`${ip} ${describeHolder(servers, seen)}`, ...(without.length > 0 ? [unset] : [])];
+    const doubt = `no other server has ever connected to ${ip} at ports 80 and 443, so it is unknown whether visitors can`;
+    return [
+      `${ip} ${describeHolder(servers, seen)}`,
+      ...(siteAddressStanding(servers) === 'neverReached' ? [doubt] : []),
+      ...(without.length > 0 ? [unset] : []),
+    ];
   });
   const dead = list(nodes.filter(isAway));
   const fixed = list(nodes.filter((node) => !isAway(node)));
@@ -95,11 +107,13 @@ function describeHolder(
   const stuck = hasLeader ? '' : '; it cannot move without a leader';
   if (unreachable.includes(holder)) return `was last on ${holder}, which does not answer${stuck}`;
   if (!hasLeader) return `was last on ${holder}${stuck}`;
+  if (siteAddressStanding(servers) === 'closed')
+    return `is on ${holder}, but the other servers can no longer connect to it: ${CLOSED_ADDRESS_REMEDY}`;
   const left = voters.filter((name) => name !== holder && !unreachable.includes(name));
   if (2 * left.length <= voters.length)
     return `is on ${holder}, and dies with it: no majority of the voters would be left to move it`;
   const successors = successorsOf(servers, holder).filter((name) => !unreachable.includes(name));
-  const unable = servers.filter((server) => !canTakeSiteAddress(server));
+  const unable = servers.filter((server) => !isSuccessor(server, servers));
   const why = unable.length === 0 ? '' : ` (${explainSiteAddressServers(unable)})`;
   return successors.length === 0
     ? `is on ${holder}, and dies with it: no other server can take it${why}`

@@ -3,7 +3,7 @@
  * listens at it all the time, so visitors reach it without NAT, and keep their own addresses.
  * Owns: this server's claim on its Node, when it announces the address, and when it runs the operator's command.
  * Imports: base, ports, api, a Client. Never: sockets or programs, which are behind `SiteAddressAnnouncer`.
- * Read next: claims.ts (who holds it), routing-command.ts, proxy-watch.ts, losses.ts (what users are told).
+ * Read next: claims.ts (who holds it), routing-command.ts, proxy-watch.ts, holder-probe.ts, losses.ts (what users are told).
  *
  * Invariant: a server attracts traffic, by gratuitous ARP or the command, only after a quorum read has shown its own claim
  * as the newest. A machine whose cable is plugged in again would otherwise act on its stale cache, and have the provider
@@ -35,6 +35,7 @@ import {
 import {
   canTakeSiteAddress,
   chooseSiteAddressServer,
+  CLOSED_ADDRESS_REMEDY,
   explainSiteAddressServers,
   serversBySiteAddress,
   SITE_ADDRESS_ANNOTATION,
@@ -44,7 +45,9 @@ import {
   siteAddressHolder,
   type SiteAddressObstacle,
   type SiteAddressServer,
+  siteAddressStanding,
 } from './claims.ts';
+import { createHolderProbe, FAILING_MS_ON_LINK, FAILING_MS_WITH_COMMAND } from './holder-probe.ts';
 import { createProxyWatch, type ProxyWatch, SITE_PORTS } from './proxy-watch.ts';
 import { RoutingCommand } from './routing-command.ts';
 
@@ -57,6 +60,12 @@ const HANDOVER_MS_MAX = 5000;
 const NO_HOLDER: ProblemKind = {
   part: 'site-address',
   effect: "No server holds the sites' address, so visitors may get no answer there.",
+  afterMs: 10_000,
+  needsLeader: true,
+};
+const CLOSED: ProblemKind = {
+  part: 'site-address',
+  effect: "The other servers can no longer connect to the sites' address, so visitors may get no answer there.",
   afterMs: 10_000,
   needsLeader: true,
 };
@@ -91,6 +100,9 @@ export class SiteAddressKeeper {
   readonly #options: SiteAddressOptions;
   readonly #proxy: ProxyWatch;
   readonly #command: RoutingCommand | undefined;
+  readonly #probing: PeriodicLoop | undefined;
+  /** What this process has found, by holder. The claim also keeps the results of earlier processes. */
+  readonly #probes = new Map<string, boolean>();
   /** Two loops, because the address must be renewed while a request to the API waits for a quorum. */
   readonly #claiming: PeriodicLoop;
   readonly #renewing: PeriodicLoop;
@@ -117,6 +129,21 @@ export class SiteAddressKeeper {
         changed,
         run: (signal) => announcer.route(command, { ip, nodeName }, signal),
       });
+    if (announcer)
+      this.#probing = createHolderProbe({
+        ip,
+        clock,
+        failingMs: command ? FAILING_MS_WITH_COMMAND : FAILING_MS_ON_LINK,
+        connect: announcer.connect,
+        holder: () => {
+          const holder = siteAddressHolder(this.#serversOf(options.nodes.list()));
+          return holder?.name === nodeName ? undefined : holder;
+        },
+        found: (holder, isReached) => {
+          if (this.#probes.get(holder) !== isReached) this.#claiming.soon();
+          this.#probes.set(holder, isReached);
+        },
+      });
     this.#renewing = createLoop({ clock, pauseMs: ANNOUNCE_MS, run: () => this.#renew() });
     this.#claiming = createLoop({
       clock,
@@ -137,7 +164,7 @@ export class SiteAddressKeeper {
     this.#unwatch = nodes.onChange((_, node) => {
       if (isServerNode(node)) this.#claiming.soon();
     });
-    for (const loop of [this.#proxy, this.#claiming, this.#renewing]) loop.start(0);
+    for (const loop of [this.#proxy, this.#claiming, this.#renewing, this.#probing]) loop?.start(0);
   }
 
   /** Passes the address on before the node stops. Without a successor it stays until it expires, which bridges a quick restart. */
@@ -155,7 +182,7 @@ export class SiteAddressKeeper {
     this.#phase = 'stopped';
     this.#unwatch?.();
     this.#command?.cancel();
-    for (const part of [this.#proxy, this.#claiming, this.#renewing, this.#options.nodes]) part.stop();
+    for (const part of [this.#proxy, this.#claiming, this.#renewing, this.#probing, this.#options.nodes]) part?.stop();
   }
 
   #serversOf(nodes: readonly Node[]): SiteAddressServer[] {
@@ -177,18 +204,13 @@ export class SiteAddressKeeper {
   }
 
   async #reconcileClaim(): Promise<void> {
-    const { client, log, nodeName, ip, isLeader } = this.#options;
+    const { client, log, nodeName, ip } = this.#options;
     const nodes = await this.#readNodes();
     const own = nodes.find(({ metadata }) => metadata.name === nodeName);
     if (own === undefined || this.#phase === 'stopped') return;
     const servers = this.#serversOf(nodes);
     const holder = siteAddressHolder(servers);
-    const isMissed = holder === undefined && isLeader();
-    reportOrClearProblem(
-      log.problems,
-      NO_HOLDER,
-      isMissed ? `${ip}: ${explainSiteAddressServers(servers)}` : undefined,
-    );
+    this.#reportStanding(servers);
     if (this.#tenure !== undefined && holder !== undefined && holder.name !== nodeName) {
       log.info("another server holds the sites' address", { address: ip, node: holder.name });
       this.#tenure = undefined;
@@ -216,15 +238,32 @@ export class SiteAddressKeeper {
     }
   }
 
+  #reportStanding(servers: readonly SiteAddressServer[]): void {
+    const { log, ip, isLeader } = this.#options;
+    const standing = isLeader() ? siteAddressStanding(servers) : undefined;
+    const unheld = standing === 'unheld' ? `${ip}: ${explainSiteAddressServers(servers)}` : undefined;
+    reportOrClearProblem(log.problems, NO_HOLDER, unheld);
+    const closed = `${ip} on ${siteAddressHolder(servers)?.name}: ${CLOSED_ADDRESS_REMEDY}`;
+    reportOrClearProblem(log.problems, CLOSED, standing === 'closed' ? closed : undefined);
+  }
+
   #nextClaim(own: Node, servers: readonly SiteAddressServer[]): SiteAddressClaim {
     const { ip, nodeName } = this.#options;
     const published = siteAddressClaimOf(own);
-    const epoch = published?.ip === ip ? published.epoch : 0;
+    const { epoch = 0, probes: earlier = {} } = published?.ip === ip ? published : {};
+    const probes = Object.fromEntries(
+      servers.flatMap(({ name }) => {
+        const isReached = this.#probes.get(name) ?? earlier[name];
+        return typeof isReached === 'boolean' ? [[name, isReached] as const] : [];
+      }),
+    );
     const claim = (state: SiteAddressClaim['state']): SiteAddressClaim => ({
       ip,
       state,
       epoch,
       wasHeld: state === 'holding' || servers.some(({ wasHeld }) => wasHeld),
+      probes,
+      wasReached: Object.values(probes).includes(true) || servers.some(({ wasReached }) => wasReached),
     });
     const obstacle = this.#obstacle(own);
     if (obstacle !== undefined) return claim(obstacle);

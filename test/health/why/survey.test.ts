@@ -525,6 +525,18 @@ for (const [title, nodes, told, deadAddresses] of [
     ['Visitors may get no answer at 192.0.2.100.', 'Visitors who are sent to 192.0.2.100 may get no answer.'],
     ['192.0.2.100'],
   ],
+  [
+    "a firewall has closed the sites' address on another",
+    [proxyNode(1, { claim: 'holding' }), proxyNode(2, { ready: 'Unknown' }), proxyNode(3, { claim: 'lostN1' })],
+    ['Visitors may get no answer at 192.0.2.100.', 'Visitors who are sent to 192.0.2.100 may get no answer.'],
+    ['192.0.2.100'],
+  ],
+  [
+    "no server has ever connected to the sites' address",
+    [proxyNode(1, { claim: 'holding' }), proxyNode(2, { ready: 'Unknown' }), proxyNode(3, { claim: 'neverReachedN1' })],
+    [undefined],
+    undefined,
+  ],
 ] as const)
   test(`messages and the overview tell what visitors get when a machine is lost, visits work, and ${title}`, async (t) => {
     const sources = sourcesOfRecording({

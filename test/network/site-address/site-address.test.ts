@@ -5,7 +5,7 @@ import { NODES } from '#src/api/resources.ts';
 import { createServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { ingressStatusAddresses } from '#src/network/ingress/announce.ts';
-import { NODE_SUBNETS_ANNOTATION, SERVER_LABEL } from '#src/network/node-facts.ts';
+import { NODE_SUBNETS_ANNOTATION, nodeAddressAnnotations, SERVER_LABEL } from '#src/network/node-facts.ts';
 import { describeSiteAddresses } from '#src/network/site-address/losses.ts';
 import { SiteAddressKeeper, type SiteAddressOptions } from '#src/network/site-address/site-address.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
@@ -14,7 +14,7 @@ import { runFor } from '#test/support/virtual.ts';
 
 const NAMES = ['a', 'b', 'c'];
 
-async function createServers({ ip = '192.0.2.100', hasCommand = true } = {}) {
+async function createServers({ ip = '192.0.2.100', hasCommand = true, isClosed = false } = {}) {
   const { admin, clock, log, run, world } = await apiFixture();
   const cache = createServerCache({ client: admin, clock, log, random: createSimRandom(createPrng(1)) });
   const list = async (): Promise<Node[]> => (await run(admin.list<Node>(NODES))).items;
@@ -28,7 +28,10 @@ async function createServers({ ip = '192.0.2.100', hasCommand = true } = {}) {
       ),
     );
   for (const [at, name] of NAMES.entries()) {
-    const annotations = { [NODE_SUBNETS_ANNOTATION]: `192.0.2.${at + 1}/24` };
+    const annotations = {
+      [NODE_SUBNETS_ANNOTATION]: `192.0.2.${at + 1}/24`,
+      ...nodeAddressAnnotations(`192.0.2.${at + 1}`, { ip: `192.0.2.${at + 1}`, port: 6443 }),
+    };
     await run(
       admin.create(NODES, {
         apiVersion: 'v1',
@@ -38,6 +41,8 @@ async function createServers({ ip = '192.0.2.100', hasCommand = true } = {}) {
     );
     await setReady(name, 'True');
   }
+  /** Where the last announcement has sent the address, and the servers that a firewall closes or that nothing reaches. */
+  const network = { routedTo: '', moves: 0, closed: new Set(isClosed ? NAMES : []), unplugged: new Set<string>() };
   const servers = NAMES.map((name) => {
     const machine = {
       name,
@@ -80,7 +85,16 @@ async function createServers({ ip = '192.0.2.100', hasCommand = true } = {}) {
             machine.hasAddress = true;
             machine.renewals += 1;
             machine.announcements += Number(isAttracting);
+            if (!isAttracting || network.routedTo === name) return;
+            network.routedTo = name;
+            network.moves += 1;
           }),
+        connect(to) {
+          if (to.ip === ip && machine.hasAddress) return Promise.resolve('local');
+          const target = to.ip === ip ? network.routedTo : NAMES[Number(to.ip.at(-1)) - 1]!;
+          const fails = network.unplugged.has(target) || (to.port === 443 && network.closed.has(target));
+          return Promise.resolve(fails ? 'failed' : 'connected');
+        },
         release: () => Promise.resolve(void (machine.hasAddress = false)),
         route() {
           machine.commands += 1;
@@ -96,6 +110,7 @@ async function createServers({ ip = '192.0.2.100', hasCommand = true } = {}) {
   const holders = () => servers.filter(({ hasAddress }) => hasAddress);
   return {
     servers,
+    network,
     holders,
     pass,
     list,
@@ -214,3 +229,43 @@ for (const [ip, reason] of [
     t.regex(problems(), reason);
     t.deepEqual(ingressStatusAddresses(await list()), []);
   });
+
+test('the address leaves a server whose firewall closes it, and that server no longer counts as a successor', async (t) => {
+  const { first, network, pass, status, problems } = await createServers({ hasCommand: false });
+  network.closed.add(first.name);
+  await pass(12);
+  t.false(first.hasAddress);
+  await pass(60);
+  t.regex(await status(), new RegExp(`moves to [^${first.name}] if .*${first.name}: no other server could connect`));
+  t.is(problems(), '');
+});
+
+test('an address that is closed on all servers visits each once, and is a problem until it opens', async (t) => {
+  const { network, pass, status, problems } = await createServers({ hasCommand: false });
+  for (const name of NAMES) network.closed.add(name);
+  await pass(600);
+  t.is(network.moves, 3);
+  t.regex(await status(), /the other servers can no longer connect to it/);
+  t.regex(problems(), new RegExp(`192.0.2.100 on ${network.routedTo}: open ports 80 and 443`));
+  network.closed.clear();
+  await pass(5);
+  t.is(problems(), '');
+});
+
+test('an address that the servers have never reached is unknown, and no problem', async (t) => {
+  const { network, pass, status, problems } = await createServers({ isClosed: true });
+  await pass(600);
+  t.is(network.moves, 3);
+  t.regex(await status(), /moves to . or . if . is lost\nno other server has ever connected/);
+  t.is(problems(), '');
+});
+
+test('a provider that routes the address late, or a holder that nothing reaches, is not taken for a firewall', async (t) => {
+  const { first, network, pass } = await createServers();
+  network.closed.add(first.name);
+  await pass(25);
+  network.closed.clear();
+  network.unplugged.add(first.name);
+  await pass(120);
+  t.is(network.moves, 1);
+});
