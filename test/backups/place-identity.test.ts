@@ -84,7 +84,8 @@ for (const [kind, settings] of Object.entries({ folder: FOLDER, bucket: BUCKET }
     const snapshots = [...lab.snapshots.keys()];
     swapAfter(0);
     await t.throwsAsync(backUp(), CHANGED);
-    await lab.verify(first);
+    t.like(await lab.verify(first), { damaged: [], fileCount: 0 });
+    t.regex((await lab.verify(first)).error ?? '', /is not the place of the earlier backups/);
     t.deepEqual([[...empty.files.keys()], [...lab.snapshots.keys()]], [[], snapshots]);
   });
 

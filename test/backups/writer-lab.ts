@@ -152,7 +152,8 @@ export class WriterLab {
 
   /** Reads all files, and returns the result. */
   async verify(last?: WrittenBackup): Promise<BackupVerifyProgress> {
-    const request = last === undefined ? this.request : this.#requestAbout(last);
+    const request =
+      last === undefined ? this.request : { ...this.#requestAbout(last), identity: this.request.identity };
     const progress = (await this.#handlers.get(BACKUP_VERIFY_RPC)!('a', request)) as BackupVerifyProgress;
     while (progress.isDone !== true) await new Promise(setImmediate);
     return progress;

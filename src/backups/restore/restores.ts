@@ -35,6 +35,7 @@ import { withBackupHold } from '../format/holds.ts';
 import { describeLacks } from '../format/manifest.ts';
 import { BACKUP_VERIFY_RPC, type BackupVerifyRequest } from '../write/writer.ts';
 import type { BackupAtPlace, ImageBackups } from '../image-backups.ts';
+import { expectedPlaceIdentity } from '../place-history.ts';
 import { type BackupPlaceOpener, locateBackups } from '../places/locate.ts';
 import type { BackupPlace } from '../places/place.ts';
 import { PlannedRestores } from './planned-restores.ts';
@@ -152,8 +153,11 @@ export class RestoreService {
       );
     const last = record.writtenAt !== undefined &&
       isPlaceOf(record, settings) && { takenAtMs: Date.parse(record.writtenAt), content: recordedContentOf(record) };
+    const identity = expectedPlaceIdentity(record, settings, nodeNameOfMember(member));
     const request: BackupVerifyRequest =
-      given === undefined ? { settings, credentials: await readS3Credentials(client, settings), ...last } : {};
+      given === undefined
+        ? { settings, credentials: await readS3Credentials(client, settings), identity, ...last }
+        : {};
     return await wire.request(member, BACKUP_VERIFY_RPC, request, { timeoutMs: NOW_MS });
   }
 

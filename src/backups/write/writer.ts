@@ -71,7 +71,7 @@ export interface BackupCheckResult {
 }
 
 /** With a place, it starts to read all files there, unless that is under way. The answer is the progress. */
-export type BackupVerifyRequest = Partial<BackupCheckRequest>;
+export type BackupVerifyRequest = Partial<BackupCheckRequest> & Pick<BackupWriteRequest, 'identity'>;
 
 export interface BackupVerifyProgress extends ReadBackProgress {
   /** The node that reads. */
@@ -155,8 +155,8 @@ class BackupWriter {
   }
 
   /** Faults: BACKUP_VERIFY_UNKNOWN. */
-  verify({ settings, credentials, ...recorded }: BackupVerifyRequest): BackupVerifyProgress {
-    const { wire, clock, openPlace } = this.#options;
+  verify({ settings, credentials, identity, ...recorded }: BackupVerifyRequest): BackupVerifyProgress {
+    const { wire, clock, clusterId, openPlace } = this.#options;
     const last = this.#verifying;
     if (last !== undefined && (settings === undefined || last.isDone === undefined)) return last;
     const node = nodeNameOfMember(wire.self);
@@ -170,10 +170,11 @@ class BackupWriter {
       skippedCount: 0,
       damaged: [],
     };
-    void readBackAllFiles(this.#readBackContext(openPlace(backupPlaceOf(settings, credentials))), progress, {
-      ...recorded,
-      nowMs: clock.wallMs(),
-    })
+    const target = openPlace(backupPlaceOf(settings, credentials));
+    // The files of a share that is not mounted are unread, not damaged.
+    void guardBackupPlace(target, { clusterId, clock, node, identity, checksEachFile: false })
+      .requireSamePlace()
+      .then(() => readBackAllFiles(this.#readBackContext(target), progress, { ...recorded, nowMs: clock.wallMs() }))
       .catch((error: unknown) => (progress.error = errorMessageOf(error)))
       .finally(() => {
         progress.isDone = true;
