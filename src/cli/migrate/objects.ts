@@ -61,10 +61,13 @@ export class ExportedObjects {
     const [group = '', version] = (textOf(value['apiVersion']) ?? '').split('/');
     const isNamesake =
       version !== undefined && !ADD_ON_KINDS.test(kind) && group.includes('.') && !group.endsWith('.k8s.io');
-    if (isNamesake && kind === 'NetworkPolicy')
-      return void this.unread.push(
-        `${where} is a NetworkPolicy of ${group}; check whether it kept visitors from the old controller`,
-      );
+    if (isNamesake && kind === 'NetworkPolicy') {
+      // Under another kind it counts among the plug-ins' policies, whose rules are not read, and not among those of Kubernetes.
+      const names = { name: String(metadata['name']), namespace: textOf(metadata['namespace']) ?? 'default' };
+      const policy = { kind: `${group} ${kind}`, metadata: names };
+      this.#objects.set(exportedTitleOf(policy), policy);
+      return;
+    }
     if (isNamesake || !CHECKED_KINDS.test(kind)) {
       const name = isNamesake ? `${kind}.${group}` : kind;
       return void this.otherKinds.set(name, (this.otherKinds.get(name) ?? 0) + 1);

@@ -66,8 +66,11 @@ export function formatMigrationReport(
   { showsAll }: { showsAll: boolean },
 ): string[] {
   const counts = VERDICT_WORDS.map((word) => `${sites.filter((site) => verdictWordOf(site) === word).length} ${word}`);
+  // Only the user can see that a private site is missing from this line, so it is never cut.
+  const privateSites = sites.filter(({ isPrivate }) => isPrivate).map(nameOf);
   return [
     ...(showsAll ? formatEachSite(sites) : formatByFinding(sites)),
+    `Taken as private: ${privateSites.length === 0 ? 'none' : `${privateSites.join(', ')}; all others as public`}`,
     ...(obstacles.length === 0 ? [] : ['', 'Besides the sites:']),
     ...obstacles.flatMap(({ problem, remedy, objects }) => [
       `  ${problem}: ${formatNames(objects, showsAll ? Infinity : NAMES_MAX - 1)}`,

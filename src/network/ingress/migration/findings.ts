@@ -12,6 +12,8 @@ export interface SiteVerdict {
    */
   verdict: 'closed' | 'open' | 'changed' | 'same';
   closedPaths: string[];
+  /** Set if some of its routes are taken as private. */
+  isPrivate?: true;
   /** All findings, the gravest first. */
   reasons: string[];
   /** What bears on the site and was not understood. A site is `same` only if there is none. */
@@ -33,6 +35,7 @@ export class SiteFindings {
     string,
     { site: KubeObject; findings: Map<string, SiteFinding>; closedPaths: Set<string> }
   >();
+  readonly #private = new Set<string>();
 
   constructor(sites: readonly KubeObject[]) {
     for (const site of sites) this.#entryOf(site);
@@ -47,9 +50,13 @@ export class SiteFindings {
     for (const path of paths) this.#entryOf(site).closedPaths.add(path);
   }
 
+  markPrivate(site: KubeObject): void {
+    this.#private.add(exportedTitleOf(site));
+  }
+
   verdicts(): SiteVerdict[] {
     const sorted = [...this.#sites].toSorted(([a], [b]) => (a < b ? -1 : 1));
-    return sorted.map(([, { site, findings: all, closedPaths }]) => {
+    return sorted.map(([title, { site, findings: all, closedPaths }]) => {
       const findings = FINDING_KINDS.flatMap((is) => [...all.values()].filter((one) => one.is === is));
       const worst = findings[0]?.is;
       return {
@@ -61,6 +68,7 @@ export class SiteFindings {
             ? 'same'
             : ({ exposed: 'open', down: 'closed', unknown: 'changed', changed: 'changed' } as const)[worst],
         closedPaths: [...closedPaths],
+        ...(this.#private.has(title) && { isPrivate: true as const }),
         reasons: findings.map(({ is, text }) => (is === 'unknown' ? `unknown: ${text}` : text)),
         unknown: findings.flatMap(({ is, text }) => (is === 'unknown' ? text : [])),
         findings,

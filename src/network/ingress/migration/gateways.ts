@@ -22,6 +22,7 @@ import { buildGatewayRoutingTable } from '../gateway/table.ts';
 import type { CompiledRoutePattern } from '../match.ts';
 import type { RoutingTable } from '../route.ts';
 import { reachOfBalancerAnnotations } from './balancer-annotations.ts';
+import { mayPolicyLimitGateway } from './controller-policies.ts';
 import {
   type ClusterExport,
   type ExportedObject,
@@ -90,6 +91,7 @@ export function moveGateways(cluster: ClusterExport, options: GatewayMoveOptions
       isDoubtful:
         spec.addresses !== undefined ||
         hasUnreadSettings(cluster, all[i]!) ||
+        mayPolicyLimitGateway(all[i]!, cluster) ||
         reachOfBalancerAnnotations(spec.infrastructure?.annotations) === 'unclear',
       seemsPrivate: reachOfBalancerAnnotations(spec.infrastructure?.annotations) === 'private',
     })),
@@ -271,6 +273,7 @@ function judgeSurroundings(
       );
     if (parameters !== undefined)
       findings.add(route, 'unknown', `what ${parameters.kind} ${parameters.name} sets for Gateway ${name}`);
+    if (reach !== 'public') findings.markPrivate(route);
     if (reach === 'unclear') findings.add(route, 'unknown', unclearReachMessage('Gateway', name));
     if (isWritten && reach !== 'public' && privateAddresses === undefined)
       findings.add(route, 'down', `it is private, and answers nowhere until you give --private-addresses`);

@@ -34,14 +34,16 @@ export function statedReachOf(name: string, { publicNames = [], privateNames = [
 
 /** Judges the classes, or the Gateways, of one cluster together. The only one that is not private is the public one. */
 export function reachesOf(all: readonly ReachEvidence[], choices: ReachChoices): Reach[] {
-  const known = all.map(({ name, seemsPrivate, hasPublicPart }): Reach | undefined => {
+  const known = all.map(({ name, seemsPrivate, isDoubtful, hasPublicPart }): Reach | undefined => {
     const stated = statedReachOf(name, choices) ?? (hasPublicPart === true ? 'public' : undefined);
     if (stated !== undefined) return stated;
     if (seemsPrivate === true || PRIVATE_NAME.test(name)) return 'private';
+    // A class called `external` may well be behind a tunnel that asks for a login.
+    if (isDoubtful === true) return 'unclear';
     return PUBLIC_NAME.test(name) ? 'public' : undefined;
   });
   const isOnly = known.filter((reach) => reach !== 'private').length === 1;
-  return known.map((reach, i) => reach ?? (isOnly && all[i]?.isDoubtful !== true ? 'public' : 'unclear'));
+  return known.map((reach) => reach ?? (isOnly ? 'public' : 'unclear'));
 }
 
 export const unclearReachMessage = (kind: string, name: string): string =>

@@ -165,7 +165,8 @@ export function addControllerFindings(
       if (!isWritten || value === undefined)
         findings.add(site, key === 'proxyProtocolFrom' ? 'down' : 'changed', `${WITHOUT_SETTING[key]} (${source})`);
   }
-  for (const { site, ingress, host, path } of controller.routes) {
+  for (const { site, ingress, host, path, isPrivate } of controller.routes) {
+    if (isPrivate) findings.markPrivate(site);
     if (ingresses.has(ingress)) continue;
     findings.close(site, [`${host}${path.value}`]);
     findings.add(

@@ -309,11 +309,13 @@ export function routesOfTraefikIngress(ingress: Ingress, around: TraefikSurround
   );
   const doubts = others.length === 0 ? [] : [unknown(`what ${others.join(', ')} does`)];
   if (!ROUTE_VALUES.priority.test(router('priority') ?? '0') || !/^(?:true|false)$/.test(router('tls') ?? 'true'))
-    doubts.push(
-      unknown(
+    // Traefik may then have ignored the Ingress, or all its annotations, so it stays closed.
+    doubts.push({
+      ...unknown(
         'whether Traefik could read its annotations: router.priority must be a number of at most 15 digits, and router.tls true or false',
       ),
-    );
+      protection: 'unknown',
+    });
   const parts = routerPartsOf(options, namespace, around);
   const isStrict = around.settings.flag('providers.kubernetesingress.strictprefixmatching') === 'true';
   const routesOf = (host: string, path: OldPath, backend: IngressBackend, priority: number): OldRoute[] =>
