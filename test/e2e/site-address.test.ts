@@ -23,6 +23,8 @@ import { PREFIX } from '#test/support/reap.ts';
 const WAIT_MS = 60_000;
 const VISITOR = '10.99.0.254';
 const CURL = findProgram('curl');
+/** Not by its name, since a package among the tests' own has a command of that name. */
+const NFT = findProgram('nft') ?? 'nft';
 const missing = whyNoMachines() ?? (CURL && pebblePath ? undefined : 'curl and pebble');
 const test = needs(missing ?? '', missing === undefined, { serial: true });
 
@@ -285,7 +287,7 @@ test("the sites' address leaves a server whose own firewall closes it, and no si
   });
   const close = async (machine: Machine): Promise<void> => {
     const rules = 'table inet own { chain input { type filter hook input priority 0; tcp dport 80 drop; }; }';
-    t.is((await machine.exec('nft', rules)).code, 0);
+    t.is((await machine.exec(NFT, rules)).code, 0);
   };
   await answers('shop', address);
   const first = await holder();
@@ -301,7 +303,7 @@ test("the sites' address leaves a server whose own firewall closes it, and no si
   await says(first, 'status', /^PROBLEM m\d: .*can no longer connect to the sites' address/m);
   await says(first, 'why ingress/shop', /not served at 10.99.0.100/);
   await says(first, 'net why http://shop.example/', /does not pass: the other servers can no longer connect/);
-  for (const machine of machines.all) await machine.exec('nft', 'delete table inet own');
+  for (const machine of machines.all) await machine.exec(NFT, 'delete table inet own');
   await answers('shop', address);
   await says(first, 'net why http://shop.example/', /^passes/m);
 });
