@@ -33,7 +33,7 @@ test.serial(
     t.is(status, 1);
     t.regex(
       stdout,
-      /^down +web\/admin\n +annotation haproxy.*\nsame +web\/shop\n\n2 sites: 0 exposed, 1 down, 0 unknown, 0 changed, 1 same$/m,
+      /^down +web\/admin\n +annotation haproxy.*\nsame +web\/shop\nTaken as private: none\n\n2 sites: 0 exposed, 1 down, 0 unknown, 0 changed, 1 same$/m,
     );
     const classes = check(listOf(...K3S, OPEN, CLOSED), '--classes');
     t.is(classes.status, 0);
