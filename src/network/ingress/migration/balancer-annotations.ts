@@ -1,5 +1,9 @@
-/** What the annotations of a load balancer say about who reached it. One that is in no list here may have kept visitors out. Pure. */
-import { PRIVATE_NAME } from '../class/entrance.ts';
+/**
+ * What the annotations, labels and addresses of a load balancer say about who reached it. An annotation that is in no list here may have
+ * kept visitors out. Pure.
+ */
+import { isIpInRange } from '../announce.ts';
+import { PRIVATE_NAME, PUBLIC_NAME } from '../class/entrance.ts';
 import type { Reach } from './reach.ts';
 
 /** The patterns of both lists match `KEY=VALUE`. */
@@ -25,3 +29,21 @@ export function reachOfBalancerAnnotations(annotations: Readonly<Record<string, 
   const hasPrivatePool = all.some(([key, value]) => key.endsWith('pool') && PRIVATE_NAME.test(value));
   return !hasPrivatePool && all.every((pair) => isIn(WITHOUT_EFFECT_ON_REACH, pair)) ? 'public' : 'unclear';
 }
+
+/** A pool, such as k3s's `lbpool`, limits a balancer to some nodes or addresses. */
+export const doBalancerLabelsSeemPrivate = (labels: Readonly<Record<string, string>> = {}): boolean =>
+  Object.entries(labels).some(
+    ([key, value]) =>
+      PRIVATE_NAME.test(`${key.split('/').at(-1)}=${value}`) || (key.endsWith('pool') && !PUBLIC_NAME.test(value)),
+  );
+
+/**
+ * Tailnets, and addresses that no router forwards to. The ranges of LANs are not among them: most small clusters serve the public from
+ * such an address, behind a router's port forwarding.
+ */
+const UNFORWARDED_RANGES = ['100.64.0.0/10', 'fd7a:115c:a1e0::/48', '127.0.0.0/8', '169.254.0.0/16'];
+
+/** `addresses` are the IP addresses and host names that a balancer has asked for or got. */
+export const doBalancerAddressesSeemPrivate = (addresses: readonly string[]): boolean =>
+  addresses.some((one) => PRIVATE_NAME.test(one) || one.endsWith('.ts.net')) ||
+  (addresses.length > 0 && addresses.every((one) => UNFORWARDED_RANGES.some((range) => isIpInRange(one, range))));

@@ -5,7 +5,11 @@
 import type { Container } from '#src/api/objects/container.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { PRIVATE_NAME } from '../class/entrance.ts';
-import { reachOfBalancerAnnotations } from './balancer-annotations.ts';
+import {
+  doBalancerAddressesSeemPrivate,
+  doBalancerLabelsSeemPrivate,
+  reachOfBalancerAnnotations,
+} from './balancer-annotations.ts';
 import { commaListOf } from './export.ts';
 import type { Reach } from './reach.ts';
 
@@ -22,6 +26,8 @@ export interface ControllerAddress {
 }
 
 const SOURCE_RANGES_ANNOTATION = 'service.beta.kubernetes.io/load-balancer-source-ranges';
+/** The annotations with which MetalLB, kube-vip and Cilium replace `loadBalancerIP`. */
+const ASKS_FOR_ADDRESSES = /\/(?:loadbalancer)?ips$/i;
 
 export const HOST_ADDRESS_NAME = 'host';
 export const isWebPort = (port: number | undefined): boolean => port === 80 || port === 443;
@@ -70,7 +76,7 @@ export function findControllerAddresses(
   return [...ofHosts, ...ofServices].filter((one) => one.ports.length > 0);
 }
 
-function apparentReachOf({ metadata: { name = '', annotations = {} }, spec = {} }: Service): Reach {
+function apparentReachOf({ metadata: { name = '', annotations = {}, labels }, spec = {}, status }: Service): Reach {
   const { type, loadBalancerClass } = spec;
   const { [SOURCE_RANGES_ANNOTATION]: _readAsSourceRanges, ...others } = annotations;
   const annotated = reachOfBalancerAnnotations(others);
@@ -82,7 +88,14 @@ function apparentReachOf({ metadata: { name = '', annotations = {} }, spec = {} 
   if (annotated === 'private' || isOnlyInTailnet || PRIVATE_NAME.test(loadBalancerClass ?? '')) return 'private';
   const isPlain =
     type === 'LoadBalancer' && (loadBalancerClass === undefined || PLAIN_BALANCER_CLASS.test(loadBalancerClass));
-  return isPlain && !PRIVATE_NAME.test(name) ? annotated : 'unclear';
+  const addresses = [
+    spec.loadBalancerIP,
+    ...Object.entries(annotations).flatMap(([key, value]) => (ASKS_FOR_ADDRESSES.test(key) ? commaListOf(value) : [])),
+    ...(status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }) => [ip, hostname]),
+  ].flatMap((one) => one || []);
+  const hasHint =
+    PRIVATE_NAME.test(name) || doBalancerLabelsSeemPrivate(labels) || doBalancerAddressesSeemPrivate(addresses);
+  return isPlain && !hasHint ? annotated : 'unclear';
 }
 
 /** Leaves out the Services for webhooks and metrics: one inside the cluster counts only if there is no other way in. */

@@ -21,7 +21,11 @@ import { closedRulesOf } from '../gateway/rules.ts';
 import { buildGatewayRoutingTable } from '../gateway/table.ts';
 import type { CompiledRoutePattern } from '../match.ts';
 import type { RoutingTable } from '../route.ts';
-import { reachOfBalancerAnnotations } from './balancer-annotations.ts';
+import {
+  doBalancerAddressesSeemPrivate,
+  doBalancerLabelsSeemPrivate,
+  reachOfBalancerAnnotations,
+} from './balancer-annotations.ts';
 import { mayPolicyLimitGateway } from './controller-policies.ts';
 import {
   type ClusterExport,
@@ -90,6 +94,8 @@ export function moveGateways(cluster: ClusterExport, options: GatewayMoveOptions
       name: metadata.name ?? '',
       isDoubtful:
         spec.addresses !== undefined ||
+        doBalancerLabelsSeemPrivate(spec.infrastructure?.labels) ||
+        doBalancerAddressesSeemPrivate((all[i]!.status?.addresses ?? []).flatMap(({ value }) => value ?? [])) ||
         hasUnreadSettings(cluster, all[i]!) ||
         mayPolicyLimitGateway(all[i]!, cluster) ||
         reachOfBalancerAnnotations(spec.infrastructure?.annotations) === 'unclear',

@@ -21,6 +21,12 @@ const only = (spec: object): KubeObject[] => [traefikService('traefik', WEB, spe
 const annotated = (key: string): KubeObject[] => [
   { ...MAIN, metadata: { ...MAIN.metadata, annotations: { [key]: 'true' } } },
 ];
+const balancerAt = (place: object): KubeObject[] => [
+  Object.assign({ status: { loadBalancer: { ingress: [place] } } }, MAIN),
+];
+const inPool = (pool: string): KubeObject[] => [
+  { ...MAIN, metadata: { ...MAIN.metadata, labels: { 'svccontroller.k3s.cattle.io/lbpool': pool } } },
+];
 const SIDE_IS_PRIVATE = { privateNames: ['side'] };
 
 const clusterWith = (services: KubeObject[]): KubeObject[] => [
@@ -99,6 +105,17 @@ const cases: [title: string, services: KubeObject[], choices: ReachChoices, outc
     {},
     UNKNOWN,
   ],
+  [
+    "an internal name in the balancer's status",
+    balancerAt({ hostname: 'internal-a1.eu-west-1.elb.amazonaws.com' }),
+    {},
+    UNKNOWN,
+  ],
+  ["a public name in the balancer's status", balancerAt({ hostname: 'a1.eu-west-1.elb.amazonaws.com' }), {}, APART],
+  ['a balancer in a LAN', balancerAt({ ip: '192.168.1.240' }), {}, APART],
+  ["a balancer that asks for a tailnet's address", only({ loadBalancerIP: '100.101.1.2' }), {}, UNKNOWN],
+  ['a balancer in an internal pool', inPool('internal'), {}, UNKNOWN],
+  ['a balancer in a public pool', inPool('public'), {}, APART],
   ['only a NodePort', only({ type: 'NodePort' }), {}, UNKNOWN],
 ];
 for (const [title, services, choices, outcome] of cases)
