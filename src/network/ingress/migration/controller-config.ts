@@ -61,6 +61,8 @@ export function translateControllerConfig(data: Readonly<Record<string, string>>
   const { annotations } = made;
   const others: string[] = [];
   for (const [key, value] of Object.entries(data)) {
+    // Below its default, this level makes the controller ignore Ingresses with common annotations, such as `auth-url`.
+    if (key === 'annotations-risk-level' && !/^(?:High|Critical|)$/.test(value)) others.push(key);
     if (value === '' || OF_NGINX.test(key) || NEEDLESS_ANNOTATIONS.has(key)) continue;
     const name = SAME_NAME.test(key) ? key : (OTHER_NAMES.get(key) ?? /^global-(auth-.+)/.exec(key)?.[1]);
     const change = NOTICED.find(([pattern]) => pattern.test(key))?.[1];

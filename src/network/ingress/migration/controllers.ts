@@ -19,6 +19,7 @@ import { addControllerFlags, type TranslatedControllerConfig } from './controlle
 import { instanceOf, readControllerSettings } from './controller-of-class.ts';
 import { findPolicyThatLimitsVisitors } from './controller-policies.ts';
 import type { ControllerWorkload } from './controller-workload.ts';
+import { withDoubtfulHolesClosed } from './doubts.ts';
 import { type ClusterExport, type ExportedObject, recordOf, recordsOf, textOf } from './export.ts';
 import { findObjectsInEffect, type IgnoredSite } from './in-effect.ts';
 import { allowlistOfAddresses, protectionsAmong, routesOfNginxIngresses } from './nginx-routes.ts';
@@ -232,16 +233,18 @@ function controllerOf(old: IngressClass, parts: ControllerParts): OldController 
     settings,
     routes,
     openAddresses,
+    unread,
     refused = [],
   } = kind === 'traefik' ? traefikPartsOf(name, living) : nginxPartsOf(living);
   const { annotations, unknowns } = settings;
-  unknowns.push(...inEffect.unknowns);
-  if (kind === 'other') unknowns.push(`the ways and settings of the controller ${old.spec?.controller}`);
+  const unsure = [...inEffect.unknowns];
+  if (kind === 'other') unsure.push(`the ways and settings of the controller ${old.spec?.controller}`);
   else if (workload === undefined)
-    unknowns.push(
+    unsure.push(
       `the flags of the controller of class ${name}: its Deployment or DaemonSet was not found, or several were`,
     );
-  else if (workload.addresses.length === 0) unknowns.push(`who reached ${workload.title}: its Service was not found`);
+  unknowns.push(...unsure);
+  if (workload?.addresses.length === 0) unknowns.push(`who reached ${workload.title}: its Service was not found`);
   if (reach === 'unclear') unknowns.push(unclearReachMessage('class', name));
   const policy = workload && findPolicyThatLimitsVisitors(workload, parts.cluster);
   if (policy !== undefined)
@@ -277,7 +280,7 @@ function controllerOf(old: IngressClass, parts: ControllerParts): OldController 
     kind,
     proposed,
     sites,
-    routes: routes.map(inClass),
+    routes: withDoubtfulHolesClosed(routes, [...unread, ...unsure]).map(inClass),
     ignored: [...inEffect.ignored, ...refused],
   };
 }
@@ -286,6 +289,8 @@ interface SettingsAndRoutes {
   settings: TranslatedControllerConfig;
   routes: OldRoute[];
   refused?: IgnoredSite[];
+  /** Those of the unknowns in `settings` that may have decided which routes it served. */
+  unread: readonly string[];
   /** The addresses whose place the class takes. */
   openAddresses: readonly ControllerAddress[];
 }
@@ -312,6 +317,7 @@ function nginxPartsOf({ kind, sites, config, workload, choices }: ControllerPart
   const open = addresses.filter((one) => reachOfAddress(one, choices) !== 'private');
   return {
     settings,
+    unread: [...settings.unknowns],
     openAddresses: open.length > 0 ? open : addresses,
     routes: routes.map((route) => (wakes(route) ? { ...route, behaviors: [...route.behaviors, awake] } : route)),
   };
@@ -321,6 +327,7 @@ function traefikPartsOf(className: string, parts: ControllerParts): SettingsAndR
   const { cluster, choices, sites, workload } = parts;
   const read = readTraefikSettings(workload);
   const { changes, unknowns, nodeSettings } = read;
+  const unread = [...unknowns];
   const isStrict = read.flag('providers.kubernetesingress.strictprefixmatching') === 'true';
   const [store, rival] = cluster.ofKind('TLSStore').filter(({ metadata }) => metadata?.name === 'default');
   if (rival !== undefined) unknowns.push('the default certificate: several TLSStores are called default');
@@ -369,6 +376,7 @@ function traefikPartsOf(className: string, parts: ControllerParts): SettingsAndR
     },
     routes,
     refused,
+    unread,
     openAddresses: reach.openAddresses,
   };
 }

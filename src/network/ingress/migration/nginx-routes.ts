@@ -8,6 +8,7 @@ import { annotationKeyOf } from '../annotations.ts';
 import { PREFIX_MATCHING_ANNOTATION } from '../own-annotations.ts';
 import type { ControllerAddress } from './controller-addresses.ts';
 import { commaListOf, exportedKeyOf } from './export.ts';
+import { doubtsOfNginxIngress } from './nginx-accepted.ts';
 import type { Annotations, OldBehavior, OldPath, OldRoute, ProtectionKind } from './old-routes.ts';
 
 const PROTECTIONS: readonly (readonly [kind: ProtectionKind, names: RegExp, loss: string])[] = [
@@ -67,6 +68,7 @@ export function routesOfNginxIngresses(ingresses: readonly Ingress[], { isNginx 
       paths.every(({ pathType }) => pathType !== 'Prefix');
     const behaviors = [
       ...protectionsAmong(ingress.metadata.annotations ?? {}, `Ingress ${exportedKeyOf(ingress)}`),
+      ...(isNginx ? doubtsOfNginxIngress(ingress) : []),
       ...(isAllText ? [{ loss: '', annotations: { [PREFIX_MATCHING_ANNOTATION]: 'text' } }] : []),
     ];
     const common = { site: ingress, ingress, behaviors, schemes: ['http', 'https'], isPrivate: false } as const;

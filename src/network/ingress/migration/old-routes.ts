@@ -29,6 +29,10 @@ export interface OldBehavior {
   isOfClass?: true;
   /** Set if it is not known what it does. It may be a protection. */
   isUnknown?: true;
+  /** A field or value for which the old controller may have refused the whole route (doubts.ts). */
+  doubt?: string;
+  /** Set if the route may never have been served, so that it is written closed, whatever protection it has of its own. */
+  closes?: true;
   /** Set if it redirects plain HTTP to HTTPS, so that later behaviors never see such a request. */
   redirectsHttp?: true;
 }

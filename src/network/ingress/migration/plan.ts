@@ -8,8 +8,8 @@ import { CLOSED_ANNOTATION, REPLACES_ANNOTATION } from '../own-annotations.ts';
 import type { OldController } from './controllers.ts';
 import { commaListOf, exportedKeyOf } from './export.ts';
 import type { OldBehavior, OldRoute, ProtectionKind } from './old-routes.ts';
+import { TRAEFIK_PREFIX } from './traefik-accepted.ts';
 import { SNIPPET } from './traefik-middlewares.ts';
-import { TRAEFIK_PREFIX } from './traefik-routes.ts';
 
 export interface PlannedIngresses {
   /** The Ingress to apply, by the one that its routes name. */
@@ -56,6 +56,8 @@ export function planIngresses(controllers: readonly OldController[]): PlannedIng
         continue;
       const annotations = mergedAnnotationsOf(behaviors);
       if (kind === 'traefik') Object.assign(annotations, traefikAnnotationsOf(old, own, behaviors));
+      const doubtful = behaviors.find(({ closes }) => closes === true);
+      if (doubtful !== undefined) annotations[CLOSED_ANNOTATION] ??= `it is unknown ${doubtful.loss}`;
       // Its chart will create an ignored Ingress again, so leaving it out would not keep it from being served.
       const dead = ignored.find(({ site }) => site === old);
       if (dead !== undefined) annotations[CLOSED_ANNOTATION] = `${dead.why}; delete it`;

@@ -75,6 +75,10 @@ export function compareRequests(given: RequestComparison): Map<IngressRoute, str
         isPrivate,
         isOfTraefik: kind === 'traefik',
         find: createOldRouter({ routes: those, choosesHostFirst: kind === 'nginx' }, compile),
+        findIfRefused: createOldRouter(
+          { routes: those.filter((one) => !mayBeRefused(one)), choosesHostFirst: kind === 'nginx' },
+          compile,
+        ),
       }),
     ),
   );
@@ -104,6 +108,15 @@ export function compareRequests(given: RequestComparison): Map<IngressRoute, str
           exposing.getOrInsert(forStranger, urlOfSample(request));
         }
       }
+    for (const { found, findIfRefused } of answers)
+      for (const { site } of found.filter(mayBeRefused))
+        for (const heir of findIfRefused(request))
+          findings.add(
+            heir.site,
+            'unknown',
+            `whether it got ${urlOfSample(request)}, or ${exportedTitleOf(site)} did`,
+            'heir',
+          );
     // What went to another rule is noted above. ingress-nginx made the redirect of `from-to-www-redirect` too.
     const taker = forStranger?.handling.redirectTo === undefined ? forStranger && given.siteOf(forStranger) : undefined;
     const wasAnswered = answers.some(({ isPrivate, found }) =>
@@ -114,6 +127,8 @@ export function compareRequests(given: RequestComparison): Map<IngressRoute, str
   }
   return exposing;
 }
+
+const mayBeRefused = ({ behaviors }: OldRoute): boolean => behaviors.some(({ closes }) => closes === true);
 
 function behaviorsMetBy(
   request: SampleRequest,

@@ -8,6 +8,7 @@ import { REDIRECT_CODE_ANNOTATION, STRICT_TRANSPORT_ANNOTATION, STRIP_PREFIX_ANN
 import { parseServiceDnsName } from '../pools.ts';
 import { type ClusterExport, exportedTitleOf, otherFieldsOf, recordOf, recordsOf, textOf, textsOf } from './export.ts';
 import { annotationsOf, type OldBehavior, type ProtectionKind } from './old-routes.ts';
+import { doubtsOfMiddleware, doubtsOfTlsOption } from './traefik-accepted.ts';
 import type { TraefikSettings } from './traefik-settings.ts';
 import { objectsNamed, referenceOfLink } from './traefik.ts';
 
@@ -296,6 +297,7 @@ export function behaviorsOfMiddlewares(
       behaviors.push(refusedByTraefik(`${exportedTitleOf(found)} does not have exactly one type`));
     if (links.some((link) => isForbiddenLink(link, home, settings)))
       behaviors.push(refusedByTraefik(`${exportedTitleOf(found)} names a Middleware of another namespace`));
+    behaviors.push(...doubtsOfMiddleware(found, cluster));
     for (const entry of Object.entries(recordOf(found.spec)))
       if (entry[0] === 'chain')
         due.unshift(...[recordOf(entry[1])['middlewares']].flat().map((link) => referenceOfLink(link, home)));
@@ -321,10 +323,9 @@ export function behaviorsOfTlsOption(
   const title = exportedTitleOf(found);
   const { clientAuth, minVersion = 'VersionTLS12', ...rest } = recordOf(found.spec);
   const tuned = [...(minVersion === 'VersionTLS12' ? [] : ['minVersion']), ...Object.keys(rest)];
-  const behaviors: OldBehavior[] =
-    tuned.length === 0
-      ? []
-      : [{ loss: `TLS has the proxy's own versions and ciphers: ${tuned.join(', ')} of ${title} is lost` }];
+  const behaviors = doubtsOfTlsOption(found);
+  if (tuned.length > 0)
+    behaviors.push({ loss: `TLS has the proxy's own versions and ciphers: ${tuned.join(', ')} of ${title} is lost` });
   if (clientAuth === undefined) return behaviors;
   const loss = `clients need no certificate: ${title} has no effect`;
   const { secretNames, clientAuthType } = recordOf(clientAuth);

@@ -15,6 +15,7 @@ import {
   type ClusterExport,
   commaListOf,
   type ExportedObject,
+  exportedTitleOf,
   otherFieldsOf,
   recordOf,
   recordsOf,
@@ -24,6 +25,12 @@ import {
 import { allowlistOfAddresses } from './nginx-routes.ts';
 import { annotationsOf, type OldBehavior, type OldPath, type OldRoute, type Scheme } from './old-routes.ts';
 import { unclearReachMessage } from './reach.ts';
+import {
+  doubtsOfTraefikAnnotations,
+  doubtsOfTraefikPath,
+  doubtsOfTraefikRoute,
+  TRAEFIK_PREFIX,
+} from './traefik-accepted.ts';
 import {
   behaviorsOfMiddlewares,
   behaviorsOfTlsOption,
@@ -36,8 +43,6 @@ import type { TraefikReach } from './traefik-reach.ts';
 import { parseTraefikRule, whyTraefikRefusesRule } from './traefik-rule.ts';
 import type { TraefikEntryPoint, TraefikSettings } from './traefik-settings.ts';
 import { referenceOfLink } from './traefik.ts';
-
-export const TRAEFIK_PREFIX = 'traefik.ingress.kubernetes.io/';
 
 const way = (named: Record<string, string>, loss: string): OldBehavior => ({ annotations: annotationsOf(named), loss });
 
@@ -258,6 +263,35 @@ function withOutermostResponseHeaders(chain: readonly OldBehavior[]): OldBehavio
   });
 }
 
+const SERVER_NAME_RULE = /^HostSNI\(`([a-z\d.-]+)`\)$/i;
+
+/**
+ * An IngressRouteTCP can take a connection before any HTTP router sees it, and its Pod may be what kept strangers out. Which of the two
+ * wins depends on the release and on TLS, so a route stays closed unless each such rule at its entry points plainly names other hosts.
+ */
+function behaviorsOfRivalStreams(
+  host: string,
+  { entryPoints }: RouterOptions,
+  { cluster, settings }: TraefikSurroundings,
+): OldBehavior[] {
+  // A route without entry points is also at those of databases and the like, where none of its visitors arrives.
+  const own =
+    entryPoints.length > 0
+      ? entryPoints
+      : settings.entryPoints.flatMap((one) => (isOnOwnPort(one) ? [] : one.exactName));
+  const mayTakeHost = (rule: string): boolean =>
+    rule.split('||').some((term) => (SERVER_NAME_RULE.exec(term.trim())?.[1]?.toLowerCase() ?? host) === host);
+  const rival = cluster.ofKind('IngressRouteTCP').find(({ spec }) => {
+    const named = textsOf(recordOf(spec)['entryPoints']);
+    return (
+      (named.length === 0 || named.some((name) => own.includes(name))) &&
+      recordsOf(recordOf(spec)['routes']).some(({ match }) => mayTakeHost(textOf(match) ?? ''))
+    );
+  });
+  if (rival === undefined) return [];
+  return [{ ...unknown(`whether it was served: ${exportedTitleOf(rival)} may have taken its host`), closes: true }];
+}
+
 const SERVICE_ANNOTATIONS = /\/service\.(?:serversscheme|nativelb|nodeportlb)$/;
 
 function backendBehaviorsOf(
@@ -269,7 +303,7 @@ function backendBehaviorsOf(
   const key = `${namespace}/${backend.service?.name}`;
   const service = cluster.find<Service>('Service', key);
   if (service === undefined) return [unknown(`the Service ${key} was not found`)];
-  const behaviors: OldBehavior[] = [];
+  const behaviors = doubtsOfTraefikAnnotations(`Service ${key}`, service.metadata.annotations);
   const others = Object.keys(service.metadata.annotations ?? {}).filter(
     (one) => one.startsWith(TRAEFIK_PREFIX) && !SERVICE_ANNOTATIONS.test(one),
   );
@@ -330,6 +364,9 @@ export function routesOfTraefikIngress(ingress: Ingress, around: TraefikSurround
       behaviors: [
         ...part.behaviors,
         ...doubts,
+        ...doubtsOfTraefikAnnotations('its annotations', annotations),
+        ...doubtsOfTraefikPath(path.value),
+        ...behaviorsOfRivalStreams(host, options, around),
         ...backendBehaviorsOf(backend, namespace, around, { provider: 'ingress' }),
       ],
     }));
@@ -453,7 +490,11 @@ export function routesOfIngressRoute(site: ExportedObject, around: TraefikSurrou
       ...otherFieldsOf(spec, ['routes', 'entryPoints', 'tls', 'ingressClassName']),
       ...otherFieldsOf(route, ['kind', 'match', 'middlewares', 'services', 'priority', 'syntax', 'observability']),
     ];
-    const more: OldBehavior[] = [...behaviors, ...doubtsOfValues(route, ROUTE_VALUES)];
+    const more: OldBehavior[] = [
+      ...behaviors,
+      ...doubtsOfValues(route, ROUTE_VALUES),
+      ...doubtsOfTraefikRoute(spec, route),
+    ];
     if (others.length > 0) more.push({ ...unknown(`what ${others.join(', ')} does`), protection: 'unknown' });
     if ([...links, ...recordsOf(tls['options'])].some((link) => isForbiddenLink(link, namespace, around.settings)))
       more.push(refusedByTraefik('it names a Middleware or TLSOption of another namespace'));
@@ -471,7 +512,7 @@ export function routesOfIngressRoute(site: ExportedObject, around: TraefikSurrou
         ingress,
         backend,
         priority,
-        behaviors: [...part.behaviors, ...more],
+        behaviors: [...part.behaviors, ...more, ...behaviorsOfRivalStreams(term.host, options, around)],
       })),
     );
   });

@@ -337,8 +337,8 @@ for (const [title, { flags, tag = '3.7', service = [] }] of Object.entries(SETUP
             )
               note('a private site is not the same', { asked, inside, insideNow });
           }
-          if (isWritten) counts.sites += sites.length;
-          if (isWritten) counts.same += sites.filter(({ verdict }) => verdict === 'same').length;
+          if (isWritten && world.isDrawn) counts.sites += sites.length;
+          if (isWritten && world.isDrawn) counts.same += sites.filter(({ verdict }) => verdict === 'same').length;
         }
       }
       t.log(JSON.stringify(counts));

@@ -43,6 +43,13 @@ const ODDITIES = [
   'no port',
 ] as const;
 
+/** What makes Traefik drop a route although the check has no rule that says so. Each gets a world with a hole in a login. */
+const REFUSALS = ['quoted port', 'native balancer', 'no retries', 'bad origin', 'line break'] as const;
+const REFUSED_MIDDLEWARES: Readonly<Record<string, object>> = {
+  'no-retries': { retry: { attempts: 0 } },
+  'bad-origin': { headers: { accessControlAllowOriginListRegex: ['*.example.com'] } },
+};
+
 const site = fc.record({
   kind: fc.constantFrom('Ingress', 'Ingress', 'Ingress', 'IngressRoute'),
   host: fc.constantFrom('a', 'a', 'a', 'b', 'b', 'c', '*'),
@@ -73,11 +80,28 @@ const site = fc.record({
   ),
 });
 
-export type SiteShape = typeof site extends fc.Arbitrary<infer T> ? T : never;
+type DrawnShape = typeof site extends fc.Arbitrary<infer T> ? T : never;
+export type SiteShape = Omit<DrawnShape, 'oddity'> & { oddity: DrawnShape['oddity'] | (typeof REFUSALS)[number] };
+
+const LOGIN: SiteShape = {
+  kind: 'IngressRoute',
+  host: 'a',
+  path: '/',
+  pathType: 'Prefix',
+  entryPoints: '',
+  hasRouterTls: false,
+  hasCertificate: false,
+  middlewares: ['login'],
+  port: 'plain',
+  priority: 0,
+  oddity: 'none',
+};
 
 export interface World {
   namespace: string;
   shapes: readonly SiteShape[];
+  /** False for the worlds that are made to have a refused route, and so no site that is the same. */
+  isDrawn: boolean;
   objects: KubeObject[];
 }
 
@@ -91,7 +115,8 @@ export const hostOf = (label: string, namespace: string): string => `${label}.${
 
 export function generateWorlds(count: number, parts: WorldParts): World[] {
   const all = fc.sample(fc.array(site, { minLength: 1, maxLength: SITES_MAX }), { numRuns: count, unbiased: true });
-  return all.map((drawn, i) => {
+  const holes = REFUSALS.map((oddity): SiteShape[] => [LOGIN, { ...LOGIN, path: '/api', middlewares: [], oddity }]);
+  return [...all, ...holes].map((drawn, i) => {
     const shapes = drawn.map(withOddity);
     const namespace = `w${i}`;
     const objects = [
@@ -103,12 +128,15 @@ export function generateWorlds(count: number, parts: WorldParts): World[] {
       }),
       secretOf(`${namespace}/tls`, parts.certificate),
       ...Object.entries(MIDDLEWARES).map(([name, spec]) => traefikObject('Middleware', `${namespace}/${name}`, spec)),
+      ...Object.entries(REFUSED_MIDDLEWARES)
+        .filter(([name]) => shapes.some(({ middlewares }) => middlewares.includes(name)))
+        .map(([name, spec]) => traefikObject('Middleware', `${namespace}/${name}`, spec)),
       inFormerGroup(traefikObject('Middleware', `${namespace}/former`, { headers: { frameDeny: true } })),
       inFormerGroup(traefikObject('Middleware', `${namespace}/login`, { headers: { frameDeny: true } })),
       traefikObject('Middleware', `${namespace}/two`, { ...MIDDLEWARES['frames'], ...MIDDLEWARES['strip'] }),
       ...shapes.flatMap((shape, at) => objectsOfSite(shape, { namespace, name: `s${at}` }, parts.pods[at])),
     ];
-    return { namespace, shapes, objects };
+    return { namespace, shapes, objects, isDrawn: i < all.length };
   });
 }
 
@@ -116,6 +144,7 @@ function withOddity(shape: SiteShape): SiteShape {
   const { oddity } = shape;
   if (oddity === 'former middleware') return { ...shape, middlewares: ['former'] };
   if (oddity === 'two types') return { ...shape, middlewares: ['two'] };
+  if (oddity === 'no retries' || oddity === 'bad origin') return { ...shape, middlewares: [oddity.replace(' ', '-')] };
   if (oddity === 'capital entry point') return { ...shape, entryPoints: 'WebSecure' };
   return oddity === 'none' || oddity === 'no port' ? shape : { ...shape, kind: 'IngressRoute' };
 }
@@ -183,13 +212,19 @@ function ingressRouteOf(
   const hosts = (shape.host === '*' ? ['a', 'b'] : [shape.host]).map((one) => `Host(\`${hostOf(one, namespace)}\`)`);
   if (shape.oddity === 'former syntax') hosts.push('Host(`x.invalid`, `y.invalid`)');
   const condition = shape.pathType === 'ImplementationSpecific' ? ` && ClientIP(\`${VISITOR}\`)` : '';
-  const match = `(${hosts.join(' || ')}) && ${shape.pathType === 'Exact' ? 'Path' : 'PathPrefix'}(\`${shape.path}\`)${condition}`;
+  const gap = shape.oddity === 'line break' ? '\n' : ' ';
+  const match = `(${hosts.join(' || ')})${gap}&& ${shape.pathType === 'Exact' ? 'Path' : 'PathPrefix'}(\`${shape.path}\`)${condition}`;
   const middlewares = shape.middlewares.map((one) => ({
     name: shape.oddity === 'full name' ? `${namespace}-${one}@kubernetescrd` : one,
   }));
+  const service = {
+    name,
+    port: shape.oddity === 'quoted port' ? String(port) : port,
+    ...(shape.oddity === 'native balancer' && { nativeLB: true }),
+  };
   return traefikObject('IngressRoute', `${namespace}/${name}`, {
     ...(shape.entryPoints !== '' && { entryPoints: shape.entryPoints.split(',') }),
     ...(shape.hasRouterTls && { tls: shape.hasCertificate ? { secretName: 'tls' } : {} }),
-    routes: [{ kind: 'Rule', match, middlewares, services: [{ name, port }], priority: shape.priority }],
+    routes: [{ kind: 'Rule', match, middlewares, services: [service], priority: shape.priority }],
   });
 }

@@ -53,7 +53,7 @@ const cases: [title: string, tag: string, object: KubeObject, outcome: string, f
   ['of the former group', '2.9.10', FORGOTTEN, 'served: same,changed'],
   ['of the former group', 'latest', FORGOTTEN, 'not served: unknown,unknown'],
   ['of the current group', 'latest', route('setup', SETUP), 'served: same,same'],
-  ['of the current group', 'v4.0', route('setup', SETUP), 'served: unknown,unknown'],
+  ['of the current group', 'v4.0', route('setup', SETUP), 'not served: down,unknown'],
   ['with the name of a living one', '3.7.1', inFormerGroup(route('wiki', SETUP)), 'not served: same'],
   ['of an unknown version', '3.7.1', { ...FORGOTTEN, apiVersion: 'traefik.io/v1' }, 'not served: changed,same'],
   ['in the former syntax', '3.7.1', route('setup', TWO_PATHS), 'not served: changed,same'],
