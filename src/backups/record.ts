@@ -50,6 +50,8 @@ export interface BackupStatusRecord {
   node?: string | undefined;
   /** The last backup of each other server in this directory, as `NODE=NAME NODE=NAME`. Earlier releases lack it. */
   otherWriters?: string | undefined;
+  /** What identifies the places that the settings no longer name, as JSON (place-history.ts). Earlier releases drop it. */
+  formerPlaces?: string | undefined;
   /**
    * The number of volumes in the last backup, the bytes of their content, and the bytes that it has
    * written for them. Absent if it has no volumes.

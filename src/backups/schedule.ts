@@ -21,7 +21,7 @@ import { isRestoreRunning } from './restore/cluster-restore-record.ts';
 import { createUnusedVolumeCheck, RESTORE_VOLUMES_LEFT } from './restore/unused-volumes.ts';
 import type { BackupCoverage } from './coverage.ts';
 import { type DueBackup, dueBackup, isRehearsalDue, nextBackupMs, type StoredBackupSettings } from './due.ts';
-import { expectedPlaceIdentity, otherWritersAfter } from './place-history.ts';
+import { expectedPlaceIdentity, findPlaceRecord, formerPlacesAfter, otherWritersAfter } from './place-history.ts';
 import {
   type BackupStatusRecord,
   BackupStatusWriter,
@@ -223,7 +223,7 @@ class LeaderSchedule {
       reportNext(0);
       reportVolumes([], 0);
       this.#startOnce('cleanup', () => this.#removeSnapshots());
-      return await this.#status.amend(() => ({}));
+      return await this.#status.amend((now) => ({ formerPlaces: formerPlacesAfter(now, undefined) }));
     }
     this.#cleanedMs = -Infinity;
     log.problems.ended(SNAPSHOTS_LEFT);
@@ -306,7 +306,7 @@ class LeaderSchedule {
         ...(isNewPlaceConfirmed(known)
           ? { isNewPlace: true }
           : {
-              wasApart: known.disk === 'other' && isPlaceOf(known, settings),
+              wasApart: findPlaceRecord(known, settings)?.disk === 'other',
               identity: expectedPlaceIdentity(known, settings, node),
             }),
         ...(due === 'finish' && { unfinishedMs: Date.parse(known.writtenAt ?? '') }),
@@ -324,7 +324,13 @@ class LeaderSchedule {
       // A node of an earlier release says only whether all volumes were saved.
       const alike = (claims: readonly string[]): VolumeBackupStatus[] =>
         lacksContent(fields) ? [] : claims.map((claim) => ({ claim, goodAt: fields.writtenAt! }));
-      const outcome = { ...tried, ...fields, node, otherWriters: otherWritersAfter(known, settings, node) };
+      const outcome = {
+        ...tried,
+        ...fields,
+        node,
+        otherWriters: otherWritersAfter(known, settings, node),
+        formerPlaces: formerPlacesAfter(known, settings),
+      };
       return { outcome, found: (claims) => written.kept?.volumes ?? alike(claims) };
     } catch (error) {
       const message = recordedText(errorMessageOf(error));

@@ -336,3 +336,27 @@ test('a folder that has lost its backups gets none until it returns or is confir
   directories.set('/backups', share);
   t.regex(await errorAfter('backups'), changed, 'older backups do not identify it');
 });
+
+test('a folder is still recognized after backups were turned off, or went elsewhere', async (t) => {
+  const stage = new Stage({ seed: 53, nodes: 1 });
+  await stage.cluster.up();
+  const operator = new Operator(stage);
+  const { directories } = stage.cluster.node('n1');
+  const errorAt = async (directory: string): Promise<string> => {
+    await operator.send('DELETE', `${MAPS}/backups`);
+    await stage.pass(20_000);
+    await operator.send('POST', MAPS, settingsOf(`schedule: '0 3 1 6 *'\ndirectory: ${directory}\nrehearse: false\n`));
+    await stage.pass(20_000);
+    const { error, goodAt } = await operator.record();
+    return error ?? (goodAt === undefined ? 'no backup' : 'none');
+  };
+  t.is(await errorAt('/backups'), 'none');
+  const share = directories.get('/backups')!;
+  directories.delete('/backups');
+  t.regex(await errorAt('/backups'), /is not the place of the earlier backups/);
+  t.is(await errorAt('/spare'), 'none');
+  t.regex(await errorAt('/backups'), /is not the place of the earlier backups/);
+  t.deepEqual(await operator.files('n1', '/backups'), []);
+  directories.set('/backups', share);
+  t.is(await errorAt('/backups'), 'none');
+});
