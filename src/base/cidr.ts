@@ -47,6 +47,14 @@ export function cidrBaseAddress({ address, prefix, family }: Cidr): bigint {
   return (address >> hostBits) << hostBits;
 }
 
+/** Whether an IPv4 address is the first or last of a subnet. One with a prefix of 31 or 32 reserves neither (RFC 3021). */
+export function isNetworkOrBroadcastOf(ip: string, subnet: string): boolean {
+  const range = parseCidr(subnet);
+  if (range?.family !== 4 || range.prefix > 30 || !isIpv4(ip)) return false;
+  const offset = ipv4ToBigInt(ip) - cidrBaseAddress(range);
+  return offset === 0n || offset === BigInt(ipv4RangeSize(range.prefix) - 1);
+}
+
 export function cidrsOverlap(a: string, b: string): boolean {
   const one = parseCidr(a);
   const other = parseCidr(b);

@@ -3,7 +3,7 @@ import { nodeProblemsOf } from '#src/api/node-problems.ts';
 import { findCondition, isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { API_ADDRESS_ANNOTATION, PROVIDED_NODE_IP_ANNOTATION, ZONE_LABEL } from '#src/api/well-known.ts';
-import { isCidrWithin, outermostCidrs, parseCidr, splitCidr } from '#src/base/cidr.ts';
+import { isCidrWithin, isNetworkOrBroadcastOf, outermostCidrs, parseCidr, splitCidr } from '#src/base/cidr.ts';
 import type { DataplaneCapabilities } from '#src/base/ports/dataplane.ts';
 import type { NodeOnThisHost } from './service-rules.ts';
 
@@ -142,6 +142,9 @@ export function isAddressOfNode(ip: string, node: Node): boolean {
   const isReached = node.status?.addresses?.some(({ address }) => address === ip) === true;
   return isReached || subnetsOf(node)?.some((subnet) => splitCidr(subnet).address === ip) === true;
 }
+
+export const isReservedInSubnetOfNode = (ip: string, node: Node): boolean =>
+  subnetsOf(node)?.some((subnet) => isNetworkOrBroadcastOf(ip, subnet)) === true;
 
 export function isInSubnetOfNode(ip: string, node: Node): boolean {
   const address = parseCidr(`${ip}/32`);

@@ -1,4 +1,6 @@
 /** `kontiki up --address-for-sites`, for a new cluster and for a server that exists. */
+import { networkInterfaces } from 'node:os';
+import { isNetworkOrBroadcastOf } from '#src/base/cidr.ts';
 import { isSiteAddressSetting, NETWORK_SECTION, SITE_ADDRESS_WANTED } from '#src/node/settings/network-settings.ts';
 import { parseSetting } from '#src/node/settings/setting-row.ts';
 import { type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
@@ -7,13 +9,25 @@ import { settingsFileOf, type Supervisor, whileNodeStopped } from './supervisor.
 
 const FLAG = 'address-for-sites';
 
+const subnetsOfMachine = (): string[] =>
+  Object.values(networkInterfaces()).flatMap((addresses = []) => addresses.flatMap(({ cidr }) => cidr ?? []));
+
 /** `host` is the node's own address. Faults: UsageError. */
-export function readSiteAddressFlag(flags: ParsedFlags, host: string | undefined): string | undefined {
+export function readSiteAddressFlag(
+  flags: ParsedFlags,
+  host: string | undefined,
+  subnets = subnetsOfMachine,
+): string | undefined {
   if (flags.values[FLAG] === undefined) return undefined;
   const address = readTextFlag(flags, FLAG, '');
   if (!isSiteAddressSetting(address)) throw new UsageError(`--${FLAG} is '${address}'; give ${SITE_ADDRESS_WANTED}`);
   if (address === host)
     throw new UsageError(`--${FLAG} is ${address}, the address of this machine; give one that no machine has`);
+  const subnet = subnets().find((one) => isNetworkOrBroadcastOf(address, one));
+  if (subnet !== undefined)
+    throw new UsageError(
+      `--${FLAG} is ${address}, the network or broadcast address of ${subnet}; give one between the two`,
+    );
   return address;
 }
 

@@ -1,5 +1,6 @@
 /** Runs the operator's command that has a provider route the sites' address to this machine. */
 import { spawn } from 'node:child_process';
+import { accessSync, constants, statSync } from 'node:fs';
 import { Fault } from '#src/base/fault.ts';
 import type { SiteAddressAnnouncer } from '#src/base/ports/dataplane.ts';
 import { signalUnlessGone } from '../system/process-identity.ts';
@@ -7,6 +8,15 @@ import { signalUnlessGone } from '../system/process-identity.ts';
 const ERROR_CHARACTERS_MAX = 300;
 /** How long the last error output may take to arrive. A child of the command can keep the pipe open for ever. */
 const OUTPUT_MS = 200;
+
+export const canRunSiteAddressCommand: SiteAddressAnnouncer['canRun'] = ({ words: [program = ''] }) => {
+  try {
+    accessSync(program, constants.X_OK);
+    return statSync(program).isFile();
+  } catch {
+    return false; // Starting it would fail in the same way.
+  }
+};
 
 export const runSiteAddressCommand: SiteAddressAnnouncer['route'] = async (
   { words, timeoutMs },

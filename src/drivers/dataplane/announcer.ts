@@ -9,7 +9,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork, SiteAddressAnnouncer, SiteAddressPorts } from '#src/base/ports/dataplane.ts';
 import { createProber } from '../probes/probes.ts';
 import { runSystemCommand } from '../system/commands.ts';
-import { runSiteAddressCommand } from './address-command.ts';
+import { canRunSiteAddressCommand, runSiteAddressCommand } from './address-command.ts';
 import { announceToNeighbours } from './arp.ts';
 import { clusterNftTableName } from './service-nftables.ts';
 
@@ -163,6 +163,7 @@ export function createSiteAddressAnnouncer(
           () => 'failed',
         );
     },
+    canRun: canRunSiteAddressCommand,
     route: runSiteAddressCommand,
   };
 }

@@ -32,6 +32,7 @@ import {
 import { isListenerServed, listenerClosedReason } from './gateway/listeners.ts';
 import { buildGatewayRoutingTable, type GatewayRoutingTable, type GatewayRouteState } from './gateway/table.ts';
 import { listenersOfEntrance } from './class/entrance.ts';
+import { siteAddressPortName } from './class/site-entrance.ts';
 import type { ServiceLookup } from './pools.ts';
 import type { RoutingTable } from './route.ts';
 
@@ -51,6 +52,8 @@ export interface IngressEntryPoint {
   closedOn?: string;
   /** Set at the sites' address. */
   siteAddress?: { ip: string; standing: SiteAddressStanding };
+  /** Set at the sites' address, to its holder, if that server's proxy failed to open this port there. */
+  lackingOn?: string;
 }
 
 /** The objects of Gateway API, and what they refer to. */
@@ -143,7 +146,15 @@ export function listIngressEntryPoints(
   const moving = [...serversBySiteAddress(nodes)].flatMap(([ip, servers]) => {
     const holder = siteAddressHolder(servers);
     const siteAddress = { ip, standing: siteAddressStanding(servers) };
-    return (holder ? [holder] : servers).flatMap(waysAt).map((way) => ({ ...way, siteAddress }));
+    const open = (holder ? [holder] : servers).flatMap(waysAt);
+    // The holder does not list a port that it lacks, but that is still where visitors are sent.
+    const lacking = [...listenersByPort.values()]
+      .map((listener) => withLackingPort(wayTo(ip, listener.port, listener), nodes))
+      .filter(({ lackingOn }) => lackingOn !== undefined);
+    return [...lacking, ...open.filter(({ at }) => !lacking.some((one) => one.at === at))].map((way) => ({
+      ...way,
+      siteAddress,
+    }));
   });
   return [...moving, ...places.flatMap(waysAt), ...own];
 }
@@ -158,11 +169,17 @@ export function listClassEntryPoints({ routes }: RoutingTable, nodes: readonly N
   return [...entrances.values()].flatMap((entrance) =>
     ingressStatusAddresses(nodes, entrance).flatMap(({ ip = '' }) =>
       listenersOfEntrance(entrance).map((listener) => ({
-        ...wayTo(ip, listener.port, listener),
+        ...withLackingPort(wayTo(ip, listener.port, listener), nodes),
         isForIngresses: true,
       })),
     ),
   );
+}
+
+function withLackingPort(way: IngressEntryPoint, nodes: readonly Node[]): IngressEntryPoint {
+  const holder = siteAddressHolder(serversBySiteAddress(nodes).get(way.at.replace(/:\d+$/, '')) ?? []);
+  const isLacking = holder?.lacking?.includes(siteAddressPortName({ port: way.port, protocol: 'TCP' })) === true;
+  return isLacking ? { ...way, lackingOn: holder.name } : way;
 }
 
 function wayTo(

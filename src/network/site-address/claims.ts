@@ -13,10 +13,12 @@ export const SITE_ADDRESS_OBSTACLES = {
   unprivileged: 'it lacks root, or the commands ip and nft',
   conflict: 'a node has that address as its own',
   otherSubnet: 'the address is outside its subnets, and it has no network.siteAddressCommand',
+  reserved: 'the address is the network or broadcast address of its subnet',
   excluded: 'it has the label node.kubernetes.io/exclude-from-external-load-balancers',
   firewall: 'its firewall closes port 80 or 443',
   noProxy: 'its proxy does not answer at ports 80 and 443',
   noLink: 'it failed to add the address to a network link',
+  noCommand: 'the program of its network.siteAddressCommand does not exist, or is not executable',
   commandFailed: 'its network.siteAddressCommand has failed',
   stopping: 'its node is stopping',
 } as const;
@@ -43,6 +45,19 @@ export interface SiteAddressClaim {
    * do not route a floating IP between their own machines.
    */
   wasReached: boolean;
+  /** The ports that sites need at the address and that its proxy failed to open, as `siteAddressPortName` writes them. Never empty. */
+  lacking?: readonly string[];
+}
+
+/** Bounds the annotation. A Gateway has at most this many listeners. */
+const LACKING_PORTS_MAX = 64;
+
+/** Reads `lacking` from what a proxy or an annotation says. */
+export function parseLackingPorts(value: unknown): Pick<SiteAddressClaim, 'lacking'> {
+  const names = [value]
+    .flat()
+    .filter((one): one is string => typeof one === 'string' && /^\d{1,5}\/(?:TCP|UDP)$/.test(one));
+  return names.length === 0 ? {} : { lacking: names.slice(0, LACKING_PORTS_MAX) };
 }
 
 export interface SiteAddressServer extends SiteAddressClaim {
@@ -57,10 +72,18 @@ export function siteAddressClaimOf(node: Node): SiteAddressClaim | undefined {
   const text = node.metadata.annotations?.[SITE_ADDRESS_ANNOTATION];
   if (text === undefined || !isServerNode(node)) return undefined;
   try {
-    const { ip, state, epoch, wasHeld, probes, wasReached } = JSON.parse(text) as SiteAddressClaim;
+    const { ip, state, epoch, wasHeld, probes, wasReached, lacking } = JSON.parse(text) as SiteAddressClaim;
     const isState = isAble({ state }) || Object.hasOwn(SITE_ADDRESS_OBSTACLES, state);
     if (!isState || !isIpv4(ip) || !Number.isSafeInteger(epoch)) return undefined;
-    return { ip, state, epoch, wasHeld, probes: isRecord(probes) ? probes : {}, wasReached: wasReached === true };
+    return {
+      ip,
+      state,
+      epoch,
+      wasHeld,
+      probes: isRecord(probes) ? probes : {},
+      wasReached: wasReached === true,
+      ...parseLackingPorts(lacking),
+    };
   } catch {
     return undefined; // The annotation was corrupted by an edit; the node will write it again.
   }
@@ -137,7 +160,10 @@ export function chooseSiteAddressServer(servers: readonly SiteAddressServer[]): 
   const healthy = able.filter(({ node }) => isNodeReadyAndReachable(node) && !isNodeUnfitForTraffic(node));
   // A broken path between two machines blocks neither as a whole, but the holder must reach the Pods of all.
   const connected = healthy.filter(({ node }) => !nodeProblemsOf(node).some(({ part }) => part === 'pod-routes'));
-  const best = [connected, healthy].find(({ length }) => length > 0) ?? able;
+  const fit = [connected, healthy].find(({ length }) => length > 0) ?? able;
+  // A port that is lacking takes down only its own sites, so it counts last. One that all servers lack is no reason to move.
+  const fewest = Math.min(...fit.map(({ lacking = [] }) => lacking.length));
+  const best = fit.filter(({ lacking = [] }) => lacking.length === fewest);
   const claimant = siteAddressClaimant(servers);
   if (claimant !== undefined && best.includes(claimant)) return claimant.name;
   if (best[0] !== undefined)

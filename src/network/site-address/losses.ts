@@ -81,6 +81,11 @@ export function describeSiteAddresses(nodes: readonly Node[], seen: SeenMembers)
     const doubt = `no other server has ever connected to ${ip} at ports 80 and 443, so it is unknown whether visitors can`;
     return [
       `${ip} ${describeHolder(servers, seen)}`,
+      ...servers.flatMap(({ name, node, lacking }) =>
+        lacking === undefined || isAway(node)
+          ? []
+          : `${ip} lacks port ${lacking.join(', ')} while it is on ${name}, whose proxy cannot open that`,
+      ),
       ...(siteAddressStanding(servers) === 'neverReached' ? [doubt] : []),
       ...(without.length > 0 ? [unset] : []),
     ];
@@ -115,6 +120,12 @@ function describeHolder(
   const successors = successorsOf(servers, holder).filter((name) => !unreachable.includes(name));
   const unable = servers.filter((server) => !isSuccessor(server, servers));
   const why = unable.length === 0 ? '' : ` (${explainSiteAddressServers(unable)})`;
+  // Only taking the address shows whether the cause of a command's failure is gone.
+  const retrying = servers.flatMap(({ name, state, node }) =>
+    state === 'commandFailed' && !isNodeSilent(node) && !unreachable.includes(name) ? name : [],
+  );
+  if (successors.length === 0 && retrying.length > 0)
+    return `is on ${holder}, and may die with it: ${retrying.join(' and ')} would try to take it${why}`;
   return successors.length === 0
     ? `is on ${holder}, and dies with it: no other server can take it${why}`
     : `is on ${holder}, and moves to ${successors.join(' or ')} if ${holder} is lost${why}`;

@@ -3,6 +3,7 @@ import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { SiteAddressPorts } from '#src/base/ports/dataplane.ts';
 import { boundedListCheck, isPortNumber } from '#src/base/shape.ts';
+import { parseLackingPorts, type SiteAddressClaim } from './claims.ts';
 
 /** Visitors know no other ports, so a proxy that had to choose high ones cannot serve the address. */
 export const SITE_PORTS = [80, 443];
@@ -12,9 +13,11 @@ const REPLY_MS = 1000;
 const LATE_REPLIES_MAX = 2;
 const isPortList = boundedListCheck(isPortNumber, 65_535);
 
+export type ProxyPortsAtSiteAddress = SiteAddressPorts & Pick<SiteAddressClaim, 'lacking'>;
+
 export interface ProxyWatch extends PeriodicLoop {
   /** Undefined while the proxy is dead, hangs, or lacks one of `SITE_PORTS`. */
-  ports(): SiteAddressPorts | undefined;
+  ports(): ProxyPortsAtSiteAddress | undefined;
 }
 
 export function createProxyWatch(options: {
@@ -22,7 +25,7 @@ export function createProxyWatch(options: {
   ask: (timeoutMs: number) => Promise<unknown>;
   changed: () => void;
 }): ProxyWatch {
-  let ports: SiteAddressPorts | undefined;
+  let ports: ProxyPortsAtSiteAddress | undefined;
   let lateReplies = 0;
   async function run(): Promise<number | undefined> {
     const before = JSON.stringify(ports);
@@ -42,9 +45,9 @@ export function createProxyWatch(options: {
 }
 
 /** The ports go into firewall rules, and the proxy may have been taken over. */
-function parsePorts(reply: unknown): SiteAddressPorts | undefined {
-  const { tcp, udp } = (reply ?? {}) as SiteAddressPorts;
+function parsePorts(reply: unknown): ProxyPortsAtSiteAddress | undefined {
+  const { tcp, udp, lacking } = (reply ?? {}) as ProxyPortsAtSiteAddress;
   return isPortList(tcp) && isPortList(udp) && SITE_PORTS.every((port) => tcp.includes(port))
-    ? { tcp, udp }
+    ? { tcp, udp, ...parseLackingPorts(lacking) }
     : undefined;
 }

@@ -29,6 +29,7 @@ import {
   isAddressOfNode,
   isInSubnetOfNode,
   isPortClosedByFirewall,
+  isReservedInSubnetOfNode,
   isServerNode,
   SERVER_LABEL,
 } from '../node-facts.ts';
@@ -257,6 +258,7 @@ export class SiteAddressKeeper {
         return typeof isReached === 'boolean' ? [[name, isReached] as const] : [];
       }),
     );
+    const { lacking } = this.#proxy.ports() ?? {};
     const claim = (state: SiteAddressClaim['state']): SiteAddressClaim => ({
       ip,
       state,
@@ -264,6 +266,7 @@ export class SiteAddressKeeper {
       wasHeld: state === 'holding' || servers.some(({ wasHeld }) => wasHeld),
       probes,
       wasReached: Object.values(probes).includes(true) || servers.some(({ wasReached }) => wasReached),
+      ...(lacking && { lacking }),
     });
     const obstacle = this.#obstacle(own);
     if (obstacle !== undefined) return claim(obstacle);
@@ -280,6 +283,9 @@ export class SiteAddressKeeper {
     if (announcer === undefined) return 'unprivileged';
     if (nodes.list().some((node) => isAddressOfNode(ip, node))) return 'conflict';
     if (command === undefined && !isInSubnetOfNode(ip, own)) return 'otherSubnet';
+    if (command === undefined && isReservedInSubnetOfNode(ip, own)) return 'reserved';
+    // A holder's route stands without its command, as after a failed repetition.
+    if (command !== undefined && this.#tenure === undefined && !announcer.canRun(command)) return 'noCommand';
     if (isExcludedFromBalancers(own)) return 'excluded';
     if (SITE_PORTS.some((port) => isPortClosedByFirewall(own, port))) return 'firewall';
     if (this.#phase !== 'running') return 'stopping';

@@ -14,6 +14,22 @@ import { runFor } from '#test/support/virtual.ts';
 
 const NAMES = ['a', 'b', 'c'];
 
+function serverNode(name: string, ip: string): Node {
+  const annotations = { [NODE_SUBNETS_ANNOTATION]: `${ip}/24`, ...nodeAddressAnnotations(ip, { ip, port: 6443 }) };
+  return { apiVersion: 'v1', kind: 'Node', metadata: { name, labels: { [SERVER_LABEL]: '' }, annotations } };
+}
+
+const newMachine = (name: string) => ({
+  name,
+  hasAddress: false,
+  announcements: 0,
+  commands: 0,
+  renewals: 0,
+  broken: new Set<'api' | 'proxy' | 'link' | 'command' | 'program'>(),
+  lacking: [] as string[],
+  staleCache: undefined as Node[] | undefined,
+});
+
 async function createServers({ ip = '192.0.2.100', hasCommand = true, isClosed = false } = {}) {
   const { admin, clock, log, run, world } = await apiFixture();
   const cache = createServerCache({ client: admin, clock, log, random: createSimRandom(createPrng(1)) });
@@ -28,31 +44,13 @@ async function createServers({ ip = '192.0.2.100', hasCommand = true, isClosed =
       ),
     );
   for (const [at, name] of NAMES.entries()) {
-    const annotations = {
-      [NODE_SUBNETS_ANNOTATION]: `192.0.2.${at + 1}/24`,
-      ...nodeAddressAnnotations(`192.0.2.${at + 1}`, { ip: `192.0.2.${at + 1}`, port: 6443 }),
-    };
-    await run(
-      admin.create(NODES, {
-        apiVersion: 'v1',
-        kind: 'Node',
-        metadata: { name, labels: { [SERVER_LABEL]: '' }, annotations },
-      }),
-    );
+    await run(admin.create(NODES, serverNode(name, `192.0.2.${at + 1}`)));
     await setReady(name, 'True');
   }
   /** Where the last announcement has sent the address, and the servers that a firewall closes or that nothing reaches. */
   const network = { routedTo: '', moves: 0, closed: new Set(isClosed ? NAMES : []), unplugged: new Set<string>() };
   const servers = NAMES.map((name) => {
-    const machine = {
-      name,
-      hasAddress: false,
-      announcements: 0,
-      commands: 0,
-      renewals: 0,
-      broken: new Set<'api' | 'proxy' | 'link' | 'command'>(),
-      staleCache: undefined as Node[] | undefined,
-    };
+    const machine = newMachine(name);
     const use = async <T>(part: 'api' | 'proxy' | 'link' | 'command', work: () => T): Promise<Awaited<T>> => {
       if (machine.broken.has(part)) throw new Error(`the ${part} of ${name} fails`);
       return await work();
@@ -78,7 +76,7 @@ async function createServers({ ip = '192.0.2.100', hasCommand = true, isClosed =
       nodeName: name,
       isLeader: () => true,
       command: hasCommand ? { words: ['/route'], timeoutMs: 1000 } : undefined,
-      askProxy: () => use('proxy', () => ({ tcp: [80, 443], udp: [] })),
+      askProxy: () => use('proxy', () => ({ tcp: [80, 443], udp: [], lacking: machine.lacking })),
       announcer: {
         hold: ({ isAttracting }) =>
           use('link', () => {
@@ -96,6 +94,7 @@ async function createServers({ ip = '192.0.2.100', hasCommand = true, isClosed =
           return Promise.resolve(fails ? 'failed' : 'connected');
         },
         release: () => Promise.resolve(void (machine.hasAddress = false)),
+        canRun: () => !machine.broken.has('program'),
         route() {
           machine.commands += 1;
           return use('command', () => undefined);
@@ -201,7 +200,40 @@ test('each server tries a failing command three times, and they go on in turn un
   t.regex(await status(), /is held by no server .*siteAddressCommand has failed/);
   others[1]!.broken.clear();
   await pass(45);
-  t.regex(await status(), new RegExp(`is on ${others[1]!.name}, and dies with it: no other server can take it`));
+  const [failed, holder] = others;
+  t.regex(
+    await status(),
+    new RegExp(`is on ${holder!.name}, and may die with it: ${failed!.name} would try to take it`),
+  );
+  failed!.broken.clear();
+  await pass(30);
+  await setReady(holder!.name, 'Unknown');
+  await pass(5);
+  t.regex(await status(), new RegExp(`is on ${failed!.name}, and dies with it: no other server can take it`));
+});
+
+test("a server that lacks its command's program is no successor, and a holder that loses it stays", async (t) => {
+  const { first, servers, pass, status } = await createServers();
+  for (const one of servers) one.broken.add('program');
+  await pass(5);
+  t.regex(await status(), new RegExp(`is on ${first.name}, and dies with it: .*the program of its .* does not exist`));
+  for (const one of servers) one.broken.clear();
+  await pass(5);
+  t.regex(await status(), new RegExp(`is on ${first.name}, and moves to . or .`));
+});
+
+test('the address leaves a server that lacks a port of a site, but not for one that lacks as many', async (t) => {
+  const { first, servers, network, pass, status } = await createServers();
+  first.lacking = ['53/UDP'];
+  await pass(5);
+  t.false(first.hasAddress);
+  t.regex(await status(), new RegExp(`lacks port 53/UDP while it is on ${first.name},`));
+  for (const one of servers) one.lacking = ['53/UDP'];
+  await pass(5);
+  const { moves } = network;
+  await pass(120);
+  t.is(network.moves, moves);
+  t.regex(await status(), /is on ., and moves/);
 });
 
 test('a failed repetition of the command is a problem until one succeeds, and moves nothing', async (t) => {
@@ -220,6 +252,7 @@ test('a failed repetition of the command is a problem until one succeeds, and mo
 
 for (const [ip, reason] of [
   ['198.51.100.1', /outside its subnets/],
+  ['192.0.2.255', /network or broadcast address/],
   ['192.0.2.2', /a node has that address as its own/],
 ] as const)
   test(`${ip} cannot be announced, so it is a problem, and no site shows it`, async (t) => {

@@ -10,3 +10,7 @@ export function answersAtSiteAddress({ addresses, ports }: IngressEntrance, ip: 
   if (addresses !== undefined) return addresses.includes(`${ip}/32`) || addresses.includes('0.0.0.0/0');
   return ports === undefined || (ports.http === 80 && ports.https === 443);
 }
+
+/** Names the port of a listener, a Gateway's or the routing table's, as the servers' claims on the address do: `8080/TCP`. */
+export const siteAddressPortName = ({ port, protocol }: { port: number; protocol: string }): string =>
+  `${port}/${protocol.toUpperCase() === 'UDP' ? 'UDP' : 'TCP'}`;

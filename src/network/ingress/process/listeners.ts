@@ -19,7 +19,7 @@ import {
   listenOnPort,
   type OpenProxyPort,
 } from './listen.ts';
-import { answersAtSiteAddress } from '#src/network/ingress/class/site-entrance.ts';
+import { answersAtSiteAddress, siteAddressPortName } from '#src/network/ingress/class/site-entrance.ts';
 
 export interface ProxyPortSet {
   /**
@@ -55,7 +55,7 @@ export function createProxyPortSet(
      */
     inherited: InheritedSockets;
   },
-): ProxyPortSet & { portsAtSiteAddress(): SiteAddressPorts } {
+): ProxyPortSet & { portsAtSiteAddress(): SiteAddressPorts & { lacking: readonly string[] } } {
   const own = {
     http: new ProxyPort({ ...options, isSecure: false }),
     https: new ProxyPort({ ...options, isSecure: true }),
@@ -75,6 +75,8 @@ export function createProxyPortSet(
   /** The last pending change of the ports. Changes are chained so that they run one at a time. */
   let last: Promise<void> = Promise.resolve();
   let isClosed = false;
+  /** The ports that listeners need at the sites' address, and that the last attempt failed to open. */
+  let lacking: string[] = [];
 
   async function settle(): Promise<void> {
     if (host === undefined || isClosed) return;
@@ -139,6 +141,12 @@ export function createProxyPortSet(
         options.onOpened(proxyPort);
       }
     }
+    if (isOfSites) {
+      // TCP and UDP may share a number, of which only one has failed.
+      const isOpen = ({ port, protocol }: RoutingListener): boolean =>
+        protocol === 'udp' ? udp.openPorts().includes(port) : others.has(handoverSocketName(address, port));
+      lacking = [...new Set(here.filter((one) => one.port in failed && !isOpen(one)).map(siteAddressPortName))];
+    }
     return failed;
   }
 
@@ -171,6 +179,7 @@ export function createProxyPortSet(
     portsAtSiteAddress: () => ({
       tcp: [...others.values()].flatMap((one) => (one.host === options.siteAddress() ? one.port : [])),
       udp: datagrams.get(options.siteAddress() ?? '')?.openPorts() ?? [],
+      lacking,
     }),
     all: () => [own.http, own.https, ...others.values()],
     isForIngresses: (port) => port === ports.http || port === ports.https,
