@@ -15,7 +15,8 @@ const POLL_MS = 2000;
 
 const CUT_OFF: ProblemKind = {
   part: 'leader',
-  effect: 'This node can neither read nor change the cluster. Pods keep running.',
+  effect:
+    'This node can neither read nor change the cluster. Pods keep running, but are frozen if they lose a copy of a replicated volume.',
   remedy: "See 'kontiki status' on a server.",
 };
 const ALARM: ProblemKind = {

@@ -199,7 +199,8 @@ export function createAgentServerSelector(options: {
     // at every report would delay a server's start.
     if (!isNoServerReported) wire.reachOut(true);
     if (isForsaken()) dialRestoredServers();
-    if (!isNoServerReported) log.warn(`${noServer().message}; its Pods keep running`);
+    if (!isNoServerReported)
+      log.warn(`${noServer().message}; its Pods keep running unless they lose a copy of a replicated volume`);
     isNoServerReported = true;
   }
 
