@@ -7,7 +7,7 @@ import { createExplainedAlertCheck, isQuietAlert, objectOfAlert } from '../why/a
 import { issueObjectKeyOf } from '../why/diagnosis.ts';
 import type { FiringAlert } from '../why/observations.ts';
 import { type AffectedObject, type Finding, INCIDENTS_MAX } from './incidents.ts';
-import { outageKeyOf, type SurveyedSites } from './sites.ts';
+import { outageKeyOf, type SiteTrouble, type SurveyedSites } from './sites.ts';
 
 /** By default three minutes: longer than a reboot takes, and short enough to be told within five minutes of a crash. */
 const NODE_DELAYS = 1.5;
@@ -51,9 +51,11 @@ export function findingsOfSurvey(survey: {
     (isUndelivered && labels['alertname'] === 'ReceiverFails' && labels['what'] === 'alerts');
   const lacking = diagnoses.filter(({ state }) => state === 'MissingCopies').length;
   const hasEntranceProblem = diagnoses.some(({ part = '' }) => ENTRANCE_PARTS.has(part));
+  const failing = diagnoses.flatMap((issue) => (issue.severity === 'bad' ? [issue, ...issue.affects] : []));
+  const troubled = new Set(failing.map(issueObjectKeyOf));
   const causes = diagnoses.map((issue) => ({
     issue,
-    finding: findingOfDiagnosis(issue, survey.sites, { lacking, hasEntranceProblem }),
+    finding: findingOfDiagnosis(issue, survey.sites, { lacking, hasEntranceProblem, troubled }),
   }));
   const all = [
     // Outages come first, so that they are never among the surplus.
@@ -73,7 +75,7 @@ export function findingsOfSurvey(survey: {
 function findingOfDiagnosis(
   issue: ObjectIssue,
   sites: SurveyedSites,
-  { lacking, hasEntranceProblem }: { lacking: number; hasEntranceProblem: boolean },
+  { lacking, ...trouble }: { lacking: number } & SiteTrouble,
 ): Finding {
   const { kind, namespace, name, state, part, reason, reasonWithoutOutput, lines = [], remedy } = issue;
   const isNodeDown = kind === 'Node' && (state === 'Silent' || state === 'NotReady');
@@ -86,7 +88,7 @@ function findingOfDiagnosis(
     });
   const hasOutput = reasonWithoutOutput !== undefined || lines.length > 0;
   const copies = isNodeDown && lacking > 0 ? `. Replicated volumes that lack a copy: ${lacking}` : '';
-  const visitors = sites.describeVisitors(namespace, hasEntranceProblem);
+  const visitors = sites.describeVisitors(namespace, trouble);
   // A drained node that still has Pods of an application takes them with it, as any other does.
   const isPlanned = issue.isPlanned === true && affects.every((one) => ['Node', 'DaemonSet'].includes(one.kind));
   return {
@@ -208,7 +210,7 @@ export const lostMajorityFinding = (node: string, why: string): Finding =>
     'NoMajority',
     {
       summary: `Node ${node}: Has lost the majority of the servers`,
-      cause: `${cut(why)}. Running Pods go on, but nothing can be changed or moved, and no other problem is seen`,
+      cause: `${cut(why)}. Nothing can be changed or moved, and no other problem is seen. Pods keep running, but are frozen and then killed if they lose a copy of a replicated volume`,
       remedy:
         'start the other servers, or repair the network between them; if they are gone for good, see `kontiki recover`',
     },

@@ -6,6 +6,13 @@ import type { Incident, RuleStanding } from './incidents.ts';
 export const outageKeyOf = (site: IssueObjectName, { host, path }: Pick<SiteRule, 'host' | 'path'>): string =>
   `${issueObjectKeyOf(site)} down ${host}${path}`;
 
+/** What visits cannot see, since they begin inside a proxy. */
+export interface SiteTrouble {
+  hasEntranceProblem: boolean;
+  /** The keys of all objects that have a problem, or that one affects. */
+  troubled: ReadonlySet<string>;
+}
+
 export class SurveyedSites {
   readonly #sites = new Map<string, { site: IssueObjectName; rules: readonly SiteRule[] | undefined }>();
 
@@ -37,9 +44,10 @@ export class SurveyedSites {
 
   /**
    * Says what visitors of the sites, in a namespace or anywhere, notice of another problem. That the sites work is said only if
-   * a visit has just found each of them working, none of their addresses is dead or in doubt, and no node has trouble at its entrance.
+   * a visit has just found each of them working, no problem affects any of them, none of their addresses is dead or in doubt, and no
+   * node has trouble at its entrance.
    */
-  describeVisitors(namespace: string | undefined, hasEntranceProblem: boolean): string | undefined {
+  describeVisitors(namespace: string | undefined, { hasEntranceProblem, troubled }: SiteTrouble): string | undefined {
     const sites = [...this.#sites.values()].filter(({ site }) => (namespace ?? site.namespace) === site.namespace);
     const isUp = (rules: readonly SiteRule[]): boolean =>
       rules.some(
@@ -49,6 +57,7 @@ export class SurveyedSites {
     const dead = new Set(all.flatMap(({ deadAddresses = [] }) => deadAddresses));
     if (dead.size > 0) return `Visitors who are sent to ${[...dead].join(' or ')} may get no answer.`;
     if (all.some(({ isSiteAddressUnconfirmed }) => isSiteAddressUnconfirmed)) return undefined;
+    if (sites.some(({ site }) => troubled.has(issueObjectKeyOf(site)))) return undefined;
     if (hasEntranceProblem || sites.length === 0 || !sites.every(({ rules = [] }) => isUp(rules))) return undefined;
     // DNS may still point to a machine's own address, so the sentence names the one that it speaks for.
     const address = all[0]?.siteAddress;

@@ -12,6 +12,8 @@ import { foreignText, ownText, type Wording, words } from './wording.ts';
 const REFUSED_HOST_STATUSES = [400, 403, 421];
 /** Log lines that are this much older than a failed request are about something else. */
 const LOG_LEAD_MS = 5000;
+/** The errors of a connection that never got to the Pod's program. */
+const NO_ROUTE_CODES = ['EHOSTUNREACH', 'ENETUNREACH', 'EHOSTDOWN'];
 const ERROR_LINE = /err|exception|fatal|fail|panic|invalid|cannot/i;
 
 export interface FailedRequest extends Required<Pick<ObjectProblem, 'evidence' | 'sinceMs'>> {
@@ -124,6 +126,8 @@ function remedyOf(
     return handling === undefined
       ? "make the program answer sooner, or raise the rule's `timeouts`"
       : `make the program answer sooner, or raise ${annotation('proxy-read-timeout')}`;
+  if (NO_ROUTE_CODES.some((code) => why?.includes(code)))
+    return "repair the network between the proxy's machine and the Pod's; `kontiki status` shows the problems of both";
   if (status === 502 && why !== undefined)
     return `check that the program speaks HTTP at that port, and does not crash; for HTTPS or gRPC, set ${handling === undefined ? "the Service port's `appProtocol`" : annotation('backend-protocol')} to match`;
   if (isProxy && (status === 503 || status === 429) && handling?.limits !== undefined)

@@ -21,9 +21,9 @@ import type { ActorReport, ExplanationSources, ObjectDiagnosis, ObjectExplainer 
 import { explainBlockingPolicies, explainServiceWithoutPods, suspectsBehind } from './ingresses.ts';
 import { failure, warning } from './problem.ts';
 import { type ExplainedObject, type ExplainerObjectReader } from './read-objects.ts';
-import { endpointNamesOf, explainRouteAnswers, type SiteAnswers } from './route-answers.ts';
+import { endpointNamesOf, explainRouteAnswers, type ObservedSite, type SiteAnswers } from './route-answers.ts';
 import { explainServedCertificates } from './served-certificates.ts';
-import { entrancesOfGateway, entrancesOfRoute, withSiteAddresses } from './site-addresses.ts';
+import { entrancesOfGateway, entrancesOfRoute, soleHolderOf, withSiteAddresses } from './site-addresses.ts';
 import { foreignText, words } from './wording.ts';
 
 /** The explainers for the Gateway API group, keyed by kind. */
@@ -42,7 +42,7 @@ function routeExplainerFor(kind: string): ObjectExplainer {
     const { system = look } = sources;
     return await withSiteAddresses(
       await explainRoute(route, kind, { look, sources }),
-      await entrancesOfRoute(route, system),
+      await entrancesOfRoute(route, kind, system),
       system,
     );
   };
@@ -56,9 +56,21 @@ async function explainRoute(
   const finding = (await explainAttachment(route, look)) ?? (await explainBackends(route, kind, { look, sources }));
   if (finding.site !== undefined || kind !== 'HTTPRoute') return finding;
   // The cause is known from the objects, but only the visits tell whether the site is down.
-  const answers = await explainRouteAnswers({ kind, object: route, endpoints: undefined }, { look, sources });
+  const answers = await explainAnswers(route, { kind, endpoints: undefined }, { look, sources });
   const observed = finding.problem === undefined && finding.next === undefined ? answers.finding : undefined;
   return { ...finding, ...observed, ...siteFieldsOf(answers) };
+}
+
+async function explainAnswers(
+  route: AnyGatewayRoute,
+  site: Pick<ObservedSite, 'kind' | 'endpoints'>,
+  { look, sources }: { look: ExplainerObjectReader; sources: ExplanationSources },
+): Promise<SiteAnswers> {
+  const { system = look } = sources;
+  const entrances = await entrancesOfRoute(route, site.kind, system);
+  // A parent without an entrance has an address of the pool, at which any server may get visitors.
+  const holder = entrances.length === route.status?.parents?.length ? await soleHolderOf(entrances, system) : undefined;
+  return await explainRouteAnswers({ ...site, object: route, holder }, { look, sources });
 }
 
 const siteFieldsOf = ({ rules, evidence, isOverdue }: SiteAnswers): Omit<ObjectDiagnosis, 'state'> => ({
@@ -225,7 +237,7 @@ async function explainBackends(
   if (kind !== 'HTTPRoute' && kind !== 'GRPCRoute')
     return { state: `attached to ${parents}${unchecked}`, suspects: suspectsBehind(undefined, undefined, services) };
   const known = services.length === references.length ? endpointNamesOf(endpoints) : undefined;
-  const answers = await explainRouteAnswers({ kind, object: route, endpoints: known }, { look, sources });
+  const answers = await explainAnswers(route, { kind, endpoints: known }, { look, sources });
   const { verdict, finding, note } = answers;
   return {
     ...(finding ?? { state: `${verdict} ${verdict === 'served' ? 'by' : 'at'} ${parents}${unchecked}${note}` }),

@@ -5,8 +5,10 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { explainBlockedIngressProxies } from '#src/network/explain-flow.ts';
 import { requestsAcmeCertificate } from '#src/network/ingress/acme/wanted.ts';
+import { ingressAddressesOfNode } from '#src/network/ingress/announce.ts';
+import { CLASS_ADDRESSES_ANNOTATION } from '#src/network/ingress/class/entrance.ts';
 import { INGRESS_CLASS_NAME, ingressClassNameOf, isOwnIngress } from '#src/network/ingress/classes.ts';
-import type { IngressRoute, RouteBackend, RoutingTable } from '#src/network/ingress/route.ts';
+import type { IngressEntrance, IngressRoute, RouteBackend, RoutingTable } from '#src/network/ingress/route.ts';
 import { isCertificateNameFor } from './certificates.ts';
 import { policyNamedIn } from './connections.ts';
 import type { ActorReport, ExplanationSources, ObjectDiagnosis, Suspect } from './finding.ts';
@@ -16,7 +18,7 @@ import { ageMsOf, failure, START_MS, warning, worstFindingOf } from './problem.t
 import { type ExplainedObject, type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
 import { endpointNamesOf, explainRouteAnswers, isRuleInFocus } from './route-answers.ts';
 import { explainServedCertificates } from './served-certificates.ts';
-import { withSiteAddresses } from './site-addresses.ts';
+import { soleHolderOf, withSiteAddresses } from './site-addresses.ts';
 import { ownText, words } from './wording.ts';
 
 export async function explainIngress(
@@ -47,12 +49,14 @@ export async function explainIngress(
   const unserved = routes
     .filter((route) => isUnserved(route, table))
     .map(({ host, path }) => ({ host, path: path.value }));
+  const entrances = own.slice(0, 1).map(({ handling }) => handling.entrance ?? {});
   const site = {
     kind: 'Ingress',
     object: ingress,
     endpoints: addresses,
     handling: routes[0]?.handling ?? {},
     unserved,
+    holder: await soleHolderOf(entrances, system),
   };
   const answers = await explainRouteAnswers(site, { look, sources });
   const tls = await explainServedCertificates(
@@ -62,6 +66,7 @@ export async function explainIngress(
   );
   const blocked = await explainBlockingPolicies(namespace, endpoints, { look, system });
   const places = placesOf(ingress);
+  const withoutProxy = places.length === 0 ? await explainMissingProxy(entrances[0], system) : WITHOUT_PROXY;
   // A flaw in another rule does not concern a rule that has its backend.
   const flaws = problems
     .filter(({ reason }) => !(focus?.rule && pools.length > 0 && ['NoBackend', 'Overlap'].includes(reason)))
@@ -79,11 +84,11 @@ export async function explainIngress(
     ...(isExpiring ? [answers.finding, tls.finding] : [tls.finding]),
     explainUncoveredHosts(ingress),
     answers.finding,
-    places.length === 0 && ageMsOf(ingress, sources.nowMs) > START_MS ? WITHOUT_PROXY : undefined,
+    places.length === 0 && ageMsOf(ingress, sources.nowMs) > START_MS ? withoutProxy : undefined,
     ...flaws,
     explainExactRoot(own, table.routes),
   ]);
-  const { problem: _, ...pending } = WITHOUT_PROXY;
+  const { problem: _, ...pending } = withoutProxy;
   const note = typeof blocked === 'string' ? blocked : '';
   const calm =
     places.length === 0 ? pending : { state: `${answers.verdict} at ${places.join(', ')}${note}${answers.note}` };
@@ -112,11 +117,7 @@ export async function explainIngress(
       })),
     },
   };
-  return await withSiteAddresses(
-    found,
-    own.slice(0, 1).map(({ handling }) => handling.entrance ?? {}),
-    system,
-  );
+  return await withSiteAddresses(found, entrances, system);
 }
 
 const isRefusedByTable = ({ handling, backends }: IngressRoute): boolean =>
@@ -151,6 +152,26 @@ const WITHOUT_PROXY: ObjectDiagnosis = {
   remedy: '`kontiki status` shows the problems of the nodes',
   problem: failure('NoProxy', words`no node has a proxy that accepts external traffic`),
 };
+
+/** Tells a site that is limited to addresses which no proxy has from one whose proxies are down. */
+async function explainMissingProxy(
+  entrance: IngressEntrance = {},
+  system: ExplainerObjectReader,
+): Promise<ObjectDiagnosis> {
+  const { addresses } = entrance;
+  if (addresses === undefined || addresses.length === 0) return WITHOUT_PROXY;
+  const nodes = (await unlessForbidden(system.list<Node>('nodes', ''))) ?? [];
+  const hasProxyAt = (at: IngressEntrance): boolean =>
+    nodes.some((node) => ingressAddressesOfNode(node, at, false).length > 0);
+  if (!hasProxyAt({}) || hasProxyAt(entrance)) return WITHOUT_PROXY;
+  const ranges = addresses.join(', ');
+  return {
+    state: 'pending',
+    waitsFor: `a proxy that listens in ${ranges}`,
+    remedy: `add an address in ${ranges} to a node's setting \`ingress.addresses\`, or correct \`${CLASS_ADDRESSES_ANNOTATION}\` of its class or of the Ingress`,
+    problem: failure('NoProxy', words`it answers only in ${ranges}, where no proxy listens`),
+  };
+}
 
 const ruleHostsOf = ({ spec }: Ingress): string[] => (spec?.rules ?? []).flatMap(({ host }) => host || []);
 

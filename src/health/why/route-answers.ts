@@ -57,6 +57,8 @@ export interface ObservedSite {
   handling?: RouteProxySettings | undefined;
   /** The rules whose requests all get 503, as the objects show. */
   unserved?: readonly RuleName[];
+  /** The server that holds the sites' address, if the site shows no other address. */
+  holder?: string | undefined;
 }
 
 export interface SiteAnswers {
@@ -92,8 +94,11 @@ export async function explainRouteAnswers(site: ObservedSite, reading: Reading):
   const { observe, nowMs, focus } = reading.sources;
   const { namespace = '', name, annotations } = site.object.metadata ?? {};
   const { records = [], isComplete = false } = (await observe?.routes(namespace)) ?? {};
+  const all = records.filter((one) => one.kind === site.kind && one.name === name && isRuleInFocus(one, focus));
+  const bystanders = failuresBesideHolder(all, site.holder);
+  const failingNodes = [...new Set(bystanders.map(({ node = '' }) => node))].toSorted();
   const rules = mergeByRule([
-    ...records.filter((one) => one.kind === site.kind && one.name === name && isRuleInFocus(one, focus)),
+    ...all.filter((one) => !bystanders.some((other) => other.node === one.node && isSameRule(other, one))),
     ...(site.unserved ?? []).map((rule) => ({ ...rule, kind: site.kind, name: '', recent: [], errors: [] })),
   ]);
   const needsPods = rules.some((rule) => rule.errors.length > 0 || rule.records.some(({ visit }) => visit?.failures));
@@ -105,7 +110,12 @@ export async function explainRouteAnswers(site: ObservedSite, reading: Reading):
   const { flaw } = readVisitAnnotations(annotations);
   return {
     verdict: verdictOf(judged, isComplete),
-    note: visits.some(({ verdict }) => verdict === 'guarded') ? '; visits see only its protection' : '',
+    note: [
+      visits.some(({ verdict }) => verdict === 'guarded') ? '; visits see only its protection' : '',
+      failingNodes.length > 0
+        ? `; visits through ${failingNodes.join(', ')} fail, but ${site.holder} holds its address`
+        : '',
+    ].join(''),
     rules: judged.map(({ rule: { host, path, recent, errors }, visits: own, standing, outage }) => ({
       host,
       path: path || '/',
@@ -131,6 +141,19 @@ export async function explainRouteAnswers(site: ObservedSite, reading: Reading):
     ]),
     isOverdue: judged.some(({ outage }) => (outage?.downtimeMs ?? 0) >= START_DOWNTIME_MS),
   };
+}
+
+/**
+ * Returns the records of other servers whose visits fail while the holder's work. No visitor of the sites' address passes their proxies.
+ * The holder's visit must be younger than the failure: the others may simply be the first to see a real outage.
+ */
+function failuresBesideHolder(records: readonly RouteAnswers[], holder: string | undefined): RouteAnswers[] {
+  if (holder === undefined) return [];
+  return records.filter((one) => {
+    const own = records.find((other) => other.node === holder && isSameRule(other, one) && other.visit)?.visit?.last;
+    const isGood = own?.verdict === 'page' || own?.verdict === 'answer';
+    return isGood && one.visit?.last?.verdict === 'failed' && own.agoMs < one.visit.failingForMs;
+  });
 }
 
 function visitEvidenceOf(last: LastVisit, nowMs: number): IssueEvidence {

@@ -2,14 +2,17 @@
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { ALL_ADDRESSES_ENTRANCE, siteAddressesFor } from '#src/network/ingress/announce.ts';
+import { ALL_ADDRESSES_ENTRANCE, ingressStatusAddresses, siteAddressesFor } from '#src/network/ingress/announce.ts';
+import { siteAddressPortName } from '#src/network/ingress/class/site-entrance.ts';
 import { serviceOfGateway } from '#src/network/ingress/gateway/addresses.ts';
 import { sharedGatewayRanges } from '#src/network/ingress/gateway/entrance.ts';
+import { intersectHostPatterns } from '#src/network/ingress/gateway/hosts.ts';
 import {
   type AnyGatewayRoute,
   type Gateway,
   GATEWAY_API_GROUP,
   GATEWAY_CONTROLLER_NAME,
+  type GatewayListener,
 } from '#src/network/ingress/gateway/objects.ts';
 import type { IngressEntrance } from '#src/network/ingress/route.ts';
 import {
@@ -26,18 +29,22 @@ import { failure } from './problem.ts';
 import { type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
 import { words } from './wording.ts';
 
+/** `listeners` are those of a Gateway that the site uses. */
+type SiteEntrance = IngressEntrance & { listeners?: readonly GatewayListener[] };
+
 /**
- * Corrects the diagnosis of a site that answers at `entrances`. It is down if no server holds the sites' address, or if that
- * has been closed. The dead address of a single machine is only noted, since a balancer or DNS may no longer send anybody there.
+ * Corrects the diagnosis of a site that answers at `entrances`. It is down if no server holds the sites' address, if that
+ * has been closed, or if the holder lacks one of the site's ports there. The dead address of a single machine is only noted, since a
+ * balancer or DNS may no longer send anybody there.
  */
 export async function withSiteAddresses(
   found: ObjectDiagnosis,
-  entrances: readonly IngressEntrance[],
+  entrances: readonly SiteEntrance[],
   system: ExplainerObjectReader,
 ): Promise<ObjectDiagnosis> {
   const nodes = await listNodes(system);
-  const { moving, unheld, closed, neverReached, deadAddresses } = judgeAddresses(nodes, entrances);
-  const down = unheld ?? closed;
+  const { moving, unheld, closed, lacking, neverReached, deadAddresses } = judgeAddresses(nodes, entrances);
+  const down = unheld ?? closed ?? lacking?.place;
   const outage = { seen: `may get no answer at ${down}`, downtimeMs: 0, seenBy: 'objects' } as const;
   const rules = found.site?.rules.map((rule) => ({
     ...rule,
@@ -67,6 +74,17 @@ export async function withSiteAddresses(
       problem: failure('AddressClosed', cause, { isAgeUnknown: true }),
     };
   }
+  if (lacking !== undefined) {
+    const { place, holder, port } = lacking;
+    const cause = words`the proxy of ${holder}, which holds the sites' address, cannot open port ${port} there`;
+    return {
+      ...site,
+      state: `not served at ${place}`,
+      waitsFor: `port ${port} on ${holder}`,
+      remedy: `free that port on ${holder}, or choose another; \`kontiki status\` shows the error`,
+      problem: failure('PortNotOpen', cause, { isAgeUnknown: true }),
+    };
+  }
   if (found.problem !== undefined) return { ...found, ...site };
   const notes = [
     ...(deadAddresses.length > 0 ? [`the machine of ${deadAddresses.join(', ')} does not answer`] : []),
@@ -77,17 +95,43 @@ export async function withSiteAddresses(
   return { ...found, ...site, state: [found.state, ...notes].join('; ') };
 }
 
+/** Returns the holder of the sites' address if a site shows no other address, so that all its visitors pass that server's proxy. */
+export async function soleHolderOf(
+  entrances: readonly IngressEntrance[],
+  system: ExplainerObjectReader,
+): Promise<string | undefined> {
+  const nodes = await listNodes(system);
+  const [ip = '', other] = new Set(
+    entrances.flatMap((one) => ingressStatusAddresses(nodes, one).map((place) => place.ip)),
+  );
+  return other === undefined ? siteAddressHolder(serversBySiteAddress(nodes).get(ip) ?? [])?.name : undefined;
+}
+
+function lackingPortsOf(nodes: readonly Node[], entrance: SiteEntrance) {
+  const ports = [
+    ...(entrance.listeners ?? []),
+    ...Object.values(entrance.ports ?? {}).map((port) => ({ port, protocol: 'TCP' })),
+  ];
+  return siteAddressesFor(nodes, entrance).flatMap((ip) => {
+    const { name: holder = '', lacking = [] } = siteAddressHolder(serversBySiteAddress(nodes).get(ip) ?? []) ?? {};
+    const found = ports.find((one) => lacking.includes(siteAddressPortName(one)));
+    return found === undefined ? [] : { holder, port: siteAddressPortName(found), place: `${ip}:${found.port}` };
+  });
+}
+
 const listNodes = async (system: ExplainerObjectReader): Promise<readonly Node[]> =>
   (await unlessForbidden(system.list<Node>('nodes', ''))) ?? [];
 
-function judgeAddresses(nodes: readonly Node[], entrances: readonly IngressEntrance[]) {
+function judgeAddresses(nodes: readonly Node[], entrances: readonly SiteEntrance[]) {
   const moving = entrances.flatMap((entrance) => siteAddressesFor(nodes, entrance));
   const addressThatIs = (standing: SiteAddressStanding): string | undefined =>
     moving.find((ip) => siteAddressStanding(serversBySiteAddress(nodes).get(ip) ?? []) === standing);
-  const [unheld, closed] = [addressThatIs('unheld'), addressThatIs('closed')];
+  const unheld = addressThatIs('unheld');
+  const closed = addressThatIs('closed');
   const ofNodes = entrances.map((entrance) => deadNodeAddressesOf(nodes, entrance));
-  const deadAddresses = [...new Set([unheld ?? [], closed ?? [], ...ofNodes].flat())];
-  return { moving, unheld, closed, neverReached: addressThatIs('neverReached'), deadAddresses };
+  const [lacking] = entrances.flatMap((entrance) => lackingPortsOf(nodes, entrance));
+  const deadAddresses = [...new Set([unheld ?? [], closed ?? [], lacking?.place ?? [], ...ofNodes].flat())];
+  return { moving, unheld, closed, lacking, neverReached: addressThatIs('neverReached'), deadAddresses };
 }
 
 /** For views that do not explain a site. Its entrance is looked up only while some address of the cluster is dead. */
@@ -96,12 +140,13 @@ export async function deadAddressesOfSite(
   system: ExplainerObjectReader,
 ): Promise<string[]> {
   const nodes = await listNodes(system);
-  if (judgeAddresses(nodes, [ALL_ADDRESSES_ENTRANCE]).deadAddresses.length === 0) return [];
+  const lacksPorts = [...serversBySiteAddress(nodes).values()].some((servers) => siteAddressHolder(servers)?.lacking);
+  if (!lacksPorts && judgeAddresses(nodes, [ALL_ADDRESSES_ENTRANCE]).deadAddresses.length === 0) return [];
   const type = kind === 'Ingress' ? 'ingresses' : `${kind.toLowerCase()}s.${GATEWAY_API_GROUP}`;
   const { object } = (await system.find(type, name, namespace)) ?? {};
   if (object === undefined) return [];
   if (kind !== 'Ingress')
-    return judgeAddresses(nodes, await entrancesOfRoute(object as AnyGatewayRoute, system)).deadAddresses;
+    return judgeAddresses(nodes, await entrancesOfRoute(object as AnyGatewayRoute, kind, system)).deadAddresses;
   const classes = await system.list<IngressClass>('ingressclasses', '');
   const { table } = await buildTableForIngress(object as Ingress, classes, { look: system, system });
   const route = table.routes.find(({ from }) => from.namespace === namespace && from.name === name);
@@ -109,23 +154,47 @@ export async function deadAddressesOfSite(
 }
 
 /** Returns nothing for a Gateway with an address of the pool, which belongs to no machine. */
-export async function entrancesOfGateway(gateway: Gateway, system: ExplainerObjectReader): Promise<IngressEntrance[]> {
+export async function entrancesOfGateway(
+  gateway: Gateway,
+  system: ExplainerObjectReader,
+  listeners: readonly GatewayListener[] = gateway.spec.listeners,
+): Promise<SiteEntrance[]> {
   const services = await unlessForbidden(system.list<Service>('services', gateway.metadata.namespace ?? ''));
   if (serviceOfGateway(gateway, services ?? []) !== undefined) return [];
   const addresses = sharedGatewayRanges(gateway);
-  return [addresses ? { addresses } : {}];
+  return [{ listeners, ...(addresses && { addresses }) }];
 }
 
+/** The protocols of the listeners that take each kind of route. */
+const PROTOCOLS_OF_ROUTES: Readonly<Record<string, readonly string[]>> = {
+  HTTPRoute: ['HTTP', 'HTTPS'],
+  GRPCRoute: ['HTTP', 'HTTPS'],
+  TLSRoute: ['TLS'],
+  TCPRoute: ['TCP'],
+  UDPRoute: ['UDP'],
+};
+
 export async function entrancesOfRoute(
-  { metadata, status }: AnyGatewayRoute,
+  { metadata, spec: { hostnames = [] }, status }: AnyGatewayRoute,
+  kind: string,
   system: ExplainerObjectReader,
-): Promise<IngressEntrance[]> {
-  const entrances: IngressEntrance[] = [];
+): Promise<SiteEntrance[]> {
+  const entrances: SiteEntrance[] = [];
   for (const { parentRef, controllerName } of status?.parents ?? []) {
     if (controllerName !== GATEWAY_CONTROLLER_NAME) continue;
     const { name, namespace = metadata.namespace ?? '' } = parentRef;
-    const gateway = await unlessForbidden(system.find(`gateways.${GATEWAY_API_GROUP}`, name, namespace));
-    if (gateway) entrances.push(...(await entrancesOfGateway(gateway.object as Gateway, system)));
+    const found = await unlessForbidden(system.find(`gateways.${GATEWAY_API_GROUP}`, name, namespace));
+    if (!found) continue;
+    const gateway = found.object as Gateway;
+    const used = gateway.spec.listeners.filter(
+      ({ name: section, port, protocol, hostname = '', allowedRoutes }) =>
+        (parentRef.sectionName ?? section) === section &&
+        (parentRef.port ?? port) === port &&
+        PROTOCOLS_OF_ROUTES[kind]?.includes(protocol) === true &&
+        (namespace === metadata.namespace || (allowedRoutes?.namespaces?.from ?? 'Same') !== 'Same') &&
+        (hostnames.length === 0 || hostnames.some((one) => intersectHostPatterns(one, hostname) !== undefined)),
+    );
+    entrances.push(...(await entrancesOfGateway(gateway, system, used)));
   }
   return entrances;
 }

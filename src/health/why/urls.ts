@@ -85,6 +85,10 @@ export function explainUrlRouting(url: URL, facts: UrlExplanationInputs): UrlRou
   else if (siteAddress?.standing === 'neverReached')
     steps.push(`no other server has ever connected to ${siteAddress.ip}, so it is unknown whether visitors can`);
 
+  const { at, lackingOn } = match.ways.find((way) => way.lackingOn !== undefined) ?? {};
+  if (at !== undefined && answersAtSiteAddress(route.handling.entrance ?? {}, at.replace(/:\d+$/, '')))
+    return ends(false, `the proxy of ${lackingOn}, which holds the sites' address, cannot listen at ${at}`);
+
   const closedOn = [...new Set(match.ways.flatMap((way) => way.closedOn ?? []))];
   const closure = `the firewall of node ${some(closedOn)} closes port ${match.ways[0]?.port}`;
   if (match.ways.every((way) => way.closedOn !== undefined)) return ends(false, closure);

@@ -1,10 +1,14 @@
 /** Tests of the diagnoses of all objects, for the cases that the catalogue of mistakes cannot make on real nodes. */
 import test from 'ava';
+import type { ApiKind } from '#src/api/kind.ts';
+import { BUILT_IN_KINDS, findKindByName } from '#src/api/kinds.ts';
 import { NODE_PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { REDIRECT_LOOP, type RouteAnswers } from '#src/network/ingress/recent-answers.ts';
 import type { VisitResult } from '#src/network/ingress/visits/visits.ts';
 import { formatWhyCommandOutput } from '#src/health/why/print.ts';
+import { createExplainerObjectReader } from '#src/health/why/read-objects.ts';
+import { createClientOfRecordedObjects } from '#src/health/why/recording.ts';
 import { diagnoseAllObjects } from '#src/health/why/survey.ts';
 import { explainWhyWaiting } from '#src/health/why/why.ts';
 import { type RecordedCluster, sourcesOfRecording } from '#test/support/recorded-cluster.ts';
@@ -276,7 +280,7 @@ for (const [title, routes, state, severity] of [
 /** The report of one node whose last visits, of which `failures` failed in a row, ended like this. */
 function visitedBy(
   node: string,
-  last: Partial<VisitResult>,
+  last: Partial<VisitResult> & { agoMs?: number },
   failures = last.verdict === 'failed' ? 1 : 0,
 ): RouteAnswers {
   const usual = { verdict: 'page', status: 200, endpoint: '10.0.0.1:80', durationMs: 12, agoMs: 5000 } as const;
@@ -558,3 +562,117 @@ for (const [title, nodes, told, deadAddresses] of [
     const { applications } = await summarizeApplications(sources, undefined);
     t.deepEqual(applications?.[0]?.sites[0]?.visit?.deadAddresses, deadAddresses && [...deadAddresses]);
   });
+
+const GATEWAY_KINDS = Object.entries({
+  GatewayClass: 'gatewayclasses',
+  Gateway: 'gateways',
+  HTTPRoute: 'httproutes',
+}).map(([kind, resource]) => ({
+  ...findKindByName('networking.k8s.io/v1', kind === 'GatewayClass' ? 'IngressClass' : 'Ingress')!,
+  group: 'gateway.networking.k8s.io',
+  custom: {} as NonNullable<ApiKind['custom']>,
+  kind,
+  resource,
+}));
+
+/** Returns the texts of the messages that a survey leads to. */
+async function messagesOf(objects: RecordedCluster['objects'], routes: RouteAnswers[]) {
+  const client = { ...createClientOfRecordedObjects(objects, []), kinds: () => [...BUILT_IN_KINDS, ...GATEWAY_KINDS] };
+  const sources = {
+    ...sourcesOfRecording({ nowMs: NOW, objects, routes }),
+    client,
+    system: createExplainerObjectReader(client),
+  };
+  const { findings } = await surveyWithJudge({
+    diagnose: async (onSite) => ({
+      diagnoses: await diagnoseAllObjects(sources, { namespace: '', onSite }),
+      unobserved: [],
+    }),
+    alerts: () => Promise.resolve([]),
+  });
+  return findings.filter(({ isQuiet }) => isQuiet !== true).map(({ text }) => text);
+}
+
+test('no message says that sites work while one is limited to addresses that no proxy has', async (t) => {
+  const shop = ingressOf('shop');
+  const annotations = { 'kontiki/listen-addresses': '10.9.0.0/24' };
+  const objects = {
+    ...site,
+    ingresses: [{ ...shop, metadata: { ...shop.metadata, annotations }, status: {} }],
+    nodes: [proxyNode(1)],
+    pods: [...site.pods, { metadata: named('lonely'), spec: { schedulerName: 'none', containers: [] } }],
+  };
+  const messages = await messagesOf(objects, [visitedBy('n1', {})]);
+  t.deepEqual(
+    messages.map(({ visitors }) => visitors),
+    [undefined, undefined],
+  );
+  t.regex(messages.map(({ remedy }) => remedy).join(), /in 10\.9\.0\.0\/24 to a node's setting `ingress\.addresses`/);
+});
+
+const NO_ROUTE = { verdict: 'failed', status: 502, why: 'connect EHOSTUNREACH 10.0.0.1:80' } as const;
+const HELD_BY_N1 = [proxyNode(1, { claim: 'holding' }), proxyNode(2, { claim: 'standby' })];
+for (const [title, nodes, routes, isDown] of [
+  ['another server than the holder fails', HELD_BY_N1, [visitedBy('n1', {}), visitedBy('n2', NO_ROUTE, 5)], false],
+  ['the holder fails', HELD_BY_N1, [visitedBy('n1', NO_ROUTE, 5), visitedBy('n2', {})], true],
+  [
+    "another server has been failing since after the holder's visit",
+    HELD_BY_N1,
+    [visitedBy('n1', { agoMs: 80_000 }), visitedBy('n2', NO_ROUTE, 5)],
+    true,
+  ],
+  [
+    'a server fails whose own address the site shows',
+    [proxyNode(1), proxyNode(2)],
+    [visitedBy('n1', {}), visitedBy('n2', NO_ROUTE, 5)],
+    true,
+  ],
+] as const)
+  test(`a site is ${isDown ? 'down' : 'served'} if ${title}`, async (t) => {
+    const objects = { ...site, nodes: [...nodes] };
+    const messages = await messagesOf(objects, [...routes]);
+    t.deepEqual(
+      messages.map(({ remedy }) => remedy?.startsWith('repair the network between')),
+      isDown ? [true] : [],
+    );
+    const sources = sourcesOfRecording({ nowMs: NOW, objects, routes: [...routes] });
+    const { chain } = await explainWhyWaiting(sources, { type: 'ingress', namespace, name: 'shop' });
+    t.regex(chain[0]?.state ?? '', isDown ? /^answers 502/ : /^served at .*; visits through n2 fail, but n1 holds/);
+  });
+
+test("the routes at a port that the holder of the sites' address lacks are down, and no others", async (t) => {
+  const listeners = [
+    { name: 'web', port: 80, protocol: 'HTTP' },
+    { name: 'api', port: 8080, protocol: 'HTTP' },
+  ];
+  const routeAt = (name: string) => {
+    const parentRef = { name: 'gw', sectionName: name };
+    return {
+      metadata: named(name),
+      spec: { parentRefs: [parentRef], rules: [{ backendRefs: [{ name: 'web', port: 80 }] }] },
+      status: { parents: [{ parentRef, controllerName: 'kontiki/gateway', conditions: [] }] },
+    };
+  };
+  const status = {
+    conditions: [{ type: 'Programmed', status: 'True' }],
+    listeners: listeners.map(({ name }) => ({ name, attachedRoutes: 1, conditions: [] })),
+  };
+  const objects = {
+    ...site,
+    ingresses: [],
+    nodes: [proxyNode(1, { claim: 'lacking8080' })],
+    gatewayclasses: [{ metadata: { name: 'kontiki' }, spec: { controllerName: 'kontiki/gateway' } }],
+    gateways: [{ metadata: named('gw'), spec: { gatewayClassName: 'kontiki', listeners }, status }],
+    httproutes: [routeAt('web'), routeAt('api')],
+  };
+  const routes = ['web', 'api'].map((name) => ({ ...visitedBy('n1', {}), kind: 'HTTPRoute', name }));
+  const messages = await messagesOf(objects, routes);
+  t.deepEqual(
+    messages.map(({ labels, visitors }) => `${labels['name']}: ${visitors}`),
+    [
+      'api: Visitors may get no answer at 192.0.2.100:8080.',
+      'gw: Visitors who are sent to 192.0.2.100:8080 may get no answer.',
+    ],
+  );
+  t.regex(messages[0]?.cause ?? '', /the proxy of n1, which holds the sites' address, cannot open port 8080\/TCP/);
+});

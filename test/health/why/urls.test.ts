@@ -14,6 +14,7 @@ import {
   type GatewayObjects,
   type IngressEntryPointInputs,
 } from '#src/network/ingress/entry-points.ts';
+import { proxyNode } from '#test/network/site-address/nodes.ts';
 
 const namespace = 'default';
 const NGINX = 'nginx.ingress.kubernetes.io/';
@@ -250,11 +251,15 @@ GATEWAYS.httpRoutes[2]!.spec.parentRefs = [{ name: 'web', sectionName: 'l9' }];
  * Explains a URL. With an address pool each Gateway has its own address; without one, Gateways share the nodes'
  * addresses.
  */
-function explainWith(services: Service[], url: string): UrlRoutingVerdict {
+function explainWith(
+  services: Service[],
+  url: string,
+  nodes = [nodeOf('192.0.2.1', '10080,10443', '8080,10080')],
+): UrlRoutingVerdict {
   const around: IngressEntryPointInputs = {
     services,
     slices,
-    nodes: [nodeOf('192.0.2.1', '10080,10443', '8080,10080')],
+    nodes,
     service: (_, name) => (SERVICES.includes(name) ? service('', name) : undefined),
   };
   const objects: GatewayObjects = {
@@ -279,6 +284,15 @@ function explainWith(services: Service[], url: string): UrlRoutingVerdict {
     problems: gatewayRouteProblems(made),
   });
 }
+
+test("`kontiki net why URL` does not pass a port that the holder of the sites' address lacks", (t) => {
+  const nodes = [proxyNode(1, { claim: 'lacking8080' }), nodeOf('192.0.2.2', '80,443', '80,8080')];
+  t.like(explainWith([], 'http://shop.example:8080/', nodes), {
+    passes: false,
+    decides: "the proxy of n1, which holds the sites' address, cannot listen at 192.0.2.100:8080",
+  });
+  t.true(explainWith([], 'http://shop.example/', nodes).passes);
+});
 
 const POOLED = [
   addressOf('web', '198.51.100.10', { 80: 20_000, 8080: 20_001 }),
