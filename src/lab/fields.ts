@@ -214,8 +214,8 @@ export class YamlField {
     return fallback;
   }
 
-  flag(): boolean {
-    if (!this.isGiven) return false;
+  flag(fallback = false): boolean {
+    if (!this.isGiven) return fallback;
     const value: unknown = isScalar(this.node) ? this.node.value : undefined;
     if (typeof value !== 'boolean') this.fail(`is ${this.told}; it must be true or false`);
     return value === true;

@@ -112,8 +112,13 @@ export const EXPERIMENT_KINDS = {
 export function experimentKindOf(text: string): keyof typeof EXPERIMENT_KINDS {
   const fields = new Set(topLevelFieldNames(text));
   if (isApplicationExperiment(text)) return 'application';
-  if (fields.has('controller') || fields.has('finding')) return 'controller';
+  if (fields.has('controller') || fields.has('finding') || hasControllerInVariants(text)) return 'controller';
   return !fields.has('tier') && (fields.has('story') || fields.has('setup')) ? 'story' : 'measurement';
+}
+
+function hasControllerInVariants(text: string): boolean {
+  const variants = parseSingleYamlDocument(text, EXPERIMENT_CHARACTERS_MAX).document.get('variants');
+  return isMap(variants) && variants.items.some(({ value }) => isMap(value) && value.has('controller'));
 }
 
 export const storyFilesBeside = (path: string): StoryFiles => ({

@@ -36,7 +36,8 @@ export function buildControllerScenario(
       const player = new StoryPlayer(cluster, { discovery, setPodState });
       players.set(scene, player);
       if (hasFakeNodes) await nodes.addNumbered(experiment.nodes);
-      await player.take({ do: 'apply', objects: experiment.setup.filter((one) => !isController(one)) }, 'setup');
+      const objects = experiment.setup.filter((one) => !isController(one));
+      await player.take({ do: 'apply', objects, isServerSide: true }, 'setup');
       await cluster.quiet(SETUP_QUIET_MS, SETUP_MS_MAX);
     },
     async play(scene) {

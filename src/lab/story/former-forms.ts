@@ -17,6 +17,12 @@ export const presentFaultName = (name: string): string => FAULT_NAMES.get(name) 
 export const withFormerFaultNames = (value: object): unknown =>
   JSON.parse(JSON.stringify(value, (key, one: unknown) => (key === 'kind' && one === 'kill' ? 'crash' : one)));
 
+/**
+ * An operator's manifests have always been applied server-side, and nothing in a file says for which release it was
+ * written. Client-side apply would remove fields that the operator shares, and replace the keyed lists of a custom resource.
+ */
+export const appliesServerSideByDefault = (engine: StoryEngine): boolean => engine === 'controller';
+
 /** Moves the bounds of the search from the top of a file into `exhaustive`. */
 export function withBoundsBelowExhaustive(root: YamlField, engine: StoryEngine): YamlField {
   let moved = root;

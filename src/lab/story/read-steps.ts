@@ -4,6 +4,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { YamlField } from '#src/lab/fields.ts';
 import { CASCADES, type StepTarget, type StoryStep } from '#src/sim/story/steps.ts';
 import { type StoryEngine, whyEngineRefuses } from './engines.ts';
+import { appliesServerSideByDefault } from './former-forms.ts';
 import { FAKE_POD_STATE } from './pretended-nodes.ts';
 import { readAsKubectl, type StoryReading, readManifestsWithNulls, withoutNulls } from './read-manifests.ts';
 
@@ -51,7 +52,8 @@ function stepOf(field: YamlField, reading: StoryReading): StoryStep | undefined 
     const objects = withoutNulls(written, reading);
     const nulls = objects !== written &&
       JSON.stringify(objects) !== JSON.stringify(written) && { withNulls: JSON.stringify(written) };
-    return { do: verb, objects, ...nulls, ...(get('serverSide').flag() && { isServerSide: true }) };
+    const isServerSide = get('serverSide').flag(appliesServerSideByDefault(reading.engine));
+    return { do: verb, objects, ...nulls, ...(isServerSide && { isServerSide }) };
   }
   const target = targetOf(get(verb), fields, reading.engine);
   switch (verb) {

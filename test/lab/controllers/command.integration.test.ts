@@ -163,3 +163,27 @@ test.serial('a scenario that recreates a deleted object needs no explicit wait f
   const { code, text } = await lab('run', fileWith(JSON.stringify(experiment)), '--findings', join(folder, 'again'));
   t.is(code, 0, text);
 });
+
+test.serial("an operator's apply is server-side, as in the releases, unless the step says otherwise", async (t) => {
+  const map = (data: object) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'a' }, data });
+  const play = (options: object, shared: string | null) => {
+    const file = {
+      // A file may name its controller in the variants alone.
+      variants: { one: { controller: { builtIn: 'deployment' } } },
+      faults: [],
+      references: 2,
+      invariants: fileWith('export default { fine: () => true };', 'fine.mjs'),
+      setup: map({ first: 'x' }),
+      story: [
+        { patch: 'cm/a', with: { data: { shared: 'x' } } },
+        { apply: map({ shared: 'x' }), ...options },
+        // Server-side apply keeps a field that another manager has set too.
+        { apply: map({ last: 'x' }), ...options },
+        { wait: 'cm/a', until: { data: { first: null, shared, last: 'x' } }, timeout: '1s' },
+      ],
+    };
+    return lab('run', fileWith(JSON.stringify(file)));
+  };
+  t.regex((await play({}, 'x')).text, /^✔/);
+  t.regex((await play({ serverSide: false }, null)).text, /^✔/);
+});

@@ -4,7 +4,6 @@ faults: []
 setup:
   - { apiVersion: v1, kind: Namespace, metadata: { name: shop } }
   - { apiVersion: v1, kind: Service, metadata: { name: far, namespace: shop }, spec: { ports: [{ port: 80 }] } }
-  - { apiVersion: v1, kind: ConfigMap, metadata: { name: c }, data: { kept: b } }
   - apiVersion: apps/v1
     kind: StatefulSet
     metadata: &db { name: db, labels: { app: db } }
@@ -38,6 +37,8 @@ story:
   - { wait: sts/db, until: { status: { readyReplicas: 2 } } }
   - { patch: Pod, selector: { apps.kubernetes.io/pod-index: '1' }, with: { metadata: { labels: { a: b } } } }
   - { wait: Pod, selector: { a: b, apps.kubernetes.io/pod-index: '0' }, until: deleted }
+  - { apply: { apiVersion: v1, kind: ConfigMap, metadata: { name: c }, data: { kept: b } }, serverSide: false }
+  - { wait: cm/c, until: { data: { kept: b } } }
   - { apply: { apiVersion: v1, kind: ConfigMap, metadata: { name: c }, data: { a: b } }, serverSide: true }
   - { wait: cm/c, until: { data: { a: b, kept: b } } }
   - { pods: Pod/db-1, state: unready }
