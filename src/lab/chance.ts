@@ -51,6 +51,7 @@ export function generateTimedFaults(world: ExperimentWorld, seed: number): Timed
           victims: drawn(plan.victims, memberOrSiteNames(world), prng),
           lastsMs: plan.lastsMs,
           ...(plan.awaitsSuccessor && { awaitsSuccessor: true }),
+          ...(plan.restarts !== undefined && { restarts: plan.restarts }),
           amount: plan.amount,
           part: prng.below(1_000_000) / 1_000_000,
           entry: at,

@@ -148,6 +148,8 @@ export interface FaultTimelineEntry {
   lastsMs: number;
   /** If true, a crashed leader stays down beyond `lastsMs` until another member leads, if the others are a majority. */
   awaitsSuccessor?: true;
+  /** Whether a `hung-disk` ends with a restart of its victim. The default is the target's. */
+  restarts?: boolean;
   /** The groups of a `split` fault: members can reach each other if they share a group. */
   groups?: readonly (readonly string[])[];
   /** The strength of the fault. Depending on the kind, it is in ms, a probability, or parts per million. */

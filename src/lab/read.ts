@@ -300,10 +300,11 @@ function loadOf(field: YamlField, names: readonly string[], effects: FieldEffect
   };
 }
 
-const FAULTS_WITH_OPTION: Record<'for' | 'by' | 'loss', readonly string[]> = {
+const FAULTS_WITH_OPTION: Record<'for' | 'by' | 'loss' | 'restart', readonly string[]> = {
   for: EXPERIMENT_FAULTS.filter((kind) => kind !== 'clock-jump' && kind !== 'transfer' && kind !== 'remove'),
   by: ['slow-link', 'slow-disk', 'clock-jump'],
   loss: ['lossy-link'],
+  restart: ['hung-disk'],
 };
 
 /** Reads one fault: `kill: leader`, or `draw: [kill, pause]` with `whom`, and its times. */
@@ -318,7 +319,7 @@ function faultOf(
   }: { tier: ExperimentWorld['tier']; subject: LabCapabilities; durationMs: number; effects: FieldEffects },
 ): FaultTimelineEntry {
   const members = tier === 'federation' ? own : ['leader', 'follower', ...own];
-  const fault = field.fields(['at', 'every', 'for', 'by', 'loss', 'draw', 'whom', ...EXPERIMENT_FAULTS]);
+  const fault = field.fields(['at', 'every', 'for', 'by', 'loss', 'restart', 'draw', 'whom', ...EXPERIMENT_FAULTS]);
   const named = EXPERIMENT_FAULTS.filter((kind) => fault[kind].isGiven);
   const drawn = fault.draw.items().map((kind) => kind.choice(EXPERIMENT_FAULTS, 'kill'));
   if (named.length + (drawn.length > 0 ? 1 : 0) !== 1)
@@ -353,7 +354,7 @@ function faultOf(
     fault.draw.fail("cannot mix 'lossy-link' with a fault that takes 'by'; give each an entry of its own");
   if (kind !== undefined && LEADER_FAULTS.includes(kind) && victims.some((one) => one !== 'leader' && one !== 'any'))
     whom.fail(`is ${whom.told}; this fault always hits the leader, so write '${kind}: leader'`);
-  for (const option of ['for', 'by', 'loss'] as const) {
+  for (const option of ['for', 'by', 'loss', 'restart'] as const) {
     const takers = FAULTS_WITH_OPTION[option];
     effects.note(
       fault[option],
@@ -362,6 +363,7 @@ function faultOf(
     );
   }
   effects.note(fault.whom, kind === undefined, `is only for 'draw'; '${kind}' names its victims itself`);
+  const restarts = fault.restart.isGiven ? fault.restart.flag() : undefined;
   const atMs = fault.at.duration(0, { maxMs: DURATION_MS_MAX });
   const isInTime = atMs < durationMs && atMs + (everyMs ?? 0) <= durationMs;
   effects.note(
@@ -377,6 +379,7 @@ function faultOf(
     ...(everyMs === undefined ? {} : { everyMs }),
     lastsMs: fault.for.duration(lastsMs, { maxMs: DURATION_MS_MAX }),
     ...(awaitsSuccessor && { awaitsSuccessor }),
+    ...(restarts !== undefined && { restarts }),
     amount: lossy ? fault.loss.number(0.5, { min: 0, max: 1 }) : fault.by.duration(100, { maxMs: DURATION_MS_MAX }),
   };
 }

@@ -23,6 +23,8 @@ export function describeTargetLimits({ experiment, outcomes, origin }: Experimen
     worlds.some(({ tier }) => tier === 'consensus') &&
       has('lossy-link') &&
       'lossy-link drops messages in the simulator; on real nodes TCP repeats each loss after 200 ms, and all behind it waits',
+    worlds.some(({ faults }) => faults.some((one) => one.kinds.includes('hung-disk') && one.restarts === undefined)) &&
+      `hung-disk ends with a restart in the simulator, and without one on real nodes; 'restart: ${!isReal}' means the same on both`,
     isReal &&
       has('power') &&
       'power acts as kill on real nodes: links close at once, so the failover is sooner than in the simulator',

@@ -15,6 +15,8 @@ export interface FaultOrder {
   lastsMs: number;
   /** If true, a crashed `leader` stays down beyond `lastsMs` until another member leads, if the others are a majority. */
   awaitsSuccessor?: true;
+  /** Whether a `hung-disk` ends with a restart of its victim. The default is the target's. */
+  restarts?: boolean;
   /** In ms, or a probability, for the kinds that have a size. */
   amount?: number;
   /** A random number in [0, 1), for choices that are specific to the kind of fault. */
@@ -127,9 +129,10 @@ export class FaultInjector<Order extends FaultOrder = FaultOrder> {
         return [this.#keepDown(fault, node)];
       case 'pause':
       case 'slow-disk':
-      case 'hung-disk':
       case 'full-disk':
         return [this.#hold(fault, { kind, node })];
+      case 'hung-disk':
+        return [this.#hangDisk(fault, node)];
       case 'cut':
       case 'mute':
         return outgoing.map((way) => this.#hold(fault, { kind: 'mute', ...way }));
@@ -197,9 +200,23 @@ export class FaultInjector<Order extends FaultOrder = FaultOrder> {
     };
   }
 
+  /** With a restart, the calls that wait for the disk never complete: the process must end before the disk is released. */
+  #hangDisk(fault: PlayedFault<Order>, node: string): () => void {
+    const target = this.#target;
+    const condition = { kind: 'hung-disk', node } as const;
+    const release = this.#hold(fault, condition);
+    if (!(fault.order.restarts ?? target.restartsAfterHang)) return release;
+    return () => {
+      const mustRestart = this.#holdersOf(keyOfCondition(condition)).size === 1 && target.isUp(node);
+      if (mustRestart) target.crash(node, 'process');
+      release();
+      if (mustRestart) target.restart(node);
+    };
+  }
+
   /** One fault holds a link once, also if both of its ends are victims. */
   #hold(fault: PlayedFault<Order>, condition: FaultCondition): () => void {
-    const holders = this.#holdersOf(`${condition.kind} ${condition.node} ${condition.to}`).add(fault);
+    const holders = this.#holdersOf(keyOfCondition(condition)).add(fault);
     const update = (): void => {
       const present = [...holders];
       const amount = combinedAmount(
@@ -234,6 +251,8 @@ export class FaultInjector<Order extends FaultOrder = FaultOrder> {
     return primitive;
   }
 }
+
+const keyOfCondition = ({ kind, node, to }: FaultCondition): string => `${kind} ${node} ${to}`;
 
 const victimsOf = ({ kind, victims }: FaultOrder): readonly string[] =>
   LEADER_FAULTS.includes(kind) ? ['leader'] : victims;

@@ -43,7 +43,7 @@ const CASES: Case[] = [
   { fault: 'slow-link: all, by: 50ms', via: ['n1', 'n3'] },
   { fault: 'slow-disk: n2, by: 100ms', via: ['n2', 'n3'] },
   { fault: 'slow-disk: n1, by: 100ms', via: ['n1'] },
-  { fault: 'hung-disk: n2', via: ['n2', 'n3'] },
+  { fault: 'hung-disk: n2, restart: false', via: ['n2', 'n3'] },
   { fault: 'full-disk: n2', via: ['n3'] },
   { fault: 'pause: n2', via: ['n2', 'n3'] },
   { fault: 'pause: n2', within: 'pause: n2', via: ['n2'] },
@@ -61,7 +61,7 @@ const CASES: Case[] = [
   { fault: 'power: n1', via: ['n3'], differs: /^power acts as kill/ },
   { fault: 'pause: n1', settings: { electionMs: 1200, electionSpread: 0.2, heartbeatMs: 50, tickMs: 5 }, via: ['n3'] },
   { fault: 'pause: n1', settings: { electionMs: 600, electionSpread: 0.2, timeoutStretchMax: 1 }, via: ['n3'] },
-  { fault: 'hung-disk: n1', settings: { diskHangMs: 800 }, via: ['n3'] },
+  { fault: 'hung-disk: n1, restart: false', settings: { diskHangMs: 800 }, via: ['n3'] },
   { fault: 'slow-link: n2, by: 50ms', settings: { appendBytesMax: 1, uncommittedBytesMax: 100_000 }, via: ['n2'] },
   { fault: 'isolate: n2', settings: { snapshotEntries: 10, trailingEntries: 1 }, via: ['n3'] },
 ];

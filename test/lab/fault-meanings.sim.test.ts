@@ -14,7 +14,7 @@ const CASES: [fault: string, least: number, most: number][] = [
   ['slow-link: n2, by: 50ms', 100, 115],
   ['slow-disk: all, by: 100ms', 100, 310],
   ['pause: n2', 800, 1100],
-  ['hung-disk: [n2, n3]', 800, 1100],
+  ['hung-disk: [n2, n3], restart: false', 800, 1100],
   ['full-disk: n3', 0, 30],
   ['isolate: n2', 800, 1600],
   ['deaf: n2', 800, 1600],

@@ -6,7 +6,7 @@ members: 3
 load: { writesPerSecond: 50 }
 duration: 12s
 faults:
-  - { at: 1s, hung-disk: leader, for: 9s }
+  - { at: 1s, hung-disk: leader, for: 9s, restart: false }
 vary:
   diskHangMs: [2000, 600000]
 seeds: 30

@@ -189,6 +189,7 @@ export const ROWS: Row[] = [
   entryPart('faults.for', { kill: 'n1' }, '100ms', TIMED),
   entryPart('faults.by', { 'slow-link': 'n1' }, '10ms', TIMED),
   entryPart('faults.loss', { 'lossy-link': 'n1' }, 0.1, GROUPS),
+  entryPart('faults.restart', { 'hung-disk': 'n1' }, false, GROUPS),
   entryPart('faults.draw', { draw: ['kill'], whom: 'n1' }, ['isolate'], TIMED),
   entryPart('faults.whom', { draw: ['kill'], whom: 'n1' }, 'n2', TIMED),
   entryPart('network.links.between', { between: ['n1', 'n2'], delay: '9ms' }, ['n1', 'n3'], GROUPS),
