@@ -280,6 +280,8 @@ export interface Experiment {
   expectations: ExperimentExpectation[];
   /** The causes of known findings. */
   accept?: string[];
+  /** The verdict's lines about fields without effect. */
+  idleNotes?: string[];
 }
 
 /** One run of an experiment: one variant with one seed. */

@@ -16,9 +16,10 @@ export function failedRunOutcome(
 export function outcomeOfThrownError(run: ExperimentRun, error: unknown): ExperimentRunOutcome {
   if (!isFault(error))
     return failedRunOutcome(run, 'not-started', (error instanceof Error && error.stack) || errorMessageOf(error));
-  if (['LAB_RULES', 'LAB_LIFECYCLE', 'LAB_WORKLOAD', 'LAB_STORY'].includes(error.code))
-    return { ...failedRunOutcome(run, 'broken-rule', error.message), isMistake: true };
-  return failedRunOutcome(run, error.code === 'LAB_CORE' ? 'broken-rule' : 'not-started', error.message);
+  if (error.code === 'LAB_STORY') return { ...failedRunOutcome(run, 'broken-rule', error.message), isMistake: true };
+  // A module that does not load is a finding on its variant, with the exit code 1 that the releases have documented.
+  const isOfVariant = ['LAB_RULES', 'LAB_LIFECYCLE', 'LAB_WORKLOAD', 'LAB_CORE'].includes(error.code);
+  return failedRunOutcome(run, isOfVariant ? 'broken-rule' : 'not-started', error.message);
 }
 
 /** The first reason stands for the run, without folders, and with N for each number, member, key or list of them. */

@@ -1,4 +1,4 @@
-/** Refuses the fields that have no effect in any variant. One is enough, since variants share the fields at the top. Pure. */
+/** Finds the fields that have no effect in any variant. One is enough, since variants share the fields at the top. Pure. */
 import type { YamlField } from './fields.ts';
 
 export class FieldEffects {
@@ -9,7 +9,7 @@ export class FieldEffects {
       this.#fields.set(field.node, { field, acts, whyNot });
   }
 
-  refuseIdle(): void {
-    for (const { field, acts, whyNot } of this.#fields.values()) if (!acts) field.refuse(whyNot);
+  noteIdle(): void {
+    for (const { field, acts, whyNot } of this.#fields.values()) if (!acts) field.noteIdle(whyNot);
   }
 }

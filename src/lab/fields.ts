@@ -24,6 +24,8 @@ export class YamlSource {
   readonly text: string;
   readonly root: YamlField;
   readonly document: Document;
+  /** A line for the verdict about each field that has no effect. */
+  readonly idleNotes = new Set<string>();
   readonly #lines: LineCounter;
   /** A set, since a field may be read twice. */
   readonly #mistakes = new Set<string>();
@@ -49,8 +51,7 @@ export class YamlSource {
   fail(offset: number, field: string, message: string): void {
     const { line, col } = this.#lines.linePos(offset);
     const place = `${this.path}:${line}:${col}`;
-    const told = field === '' ? `${place}: ${message}` : `${place}: ${field}: ${message}`;
-    this.#mistakes.add(told);
+    this.#mistakes.add(field === '' ? `${place}: ${message}` : `${place}: ${field}: ${message}`);
   }
 
   lineOf(offset: number): number {
@@ -134,6 +135,15 @@ export class YamlField {
   /** Reports an error at the field's name, whatever its value is. */
   refuse(message: string): void {
     this.source.fail(this.#nameOffset, this.name, message);
+  }
+
+  /**
+   * Names the field in the verdict as having no effect, if it is given. This is for what a release has accepted, and only
+   * where the verdict stays true without the field. Anything else is refused.
+   */
+  noteIdle(why: string): void {
+    if (this.isGiven)
+      this.source.idleNotes.add(`! line ${this.source.lineOf(this.#nameOffset)} has no effect: ${this.name} ${why}`);
   }
 
   /** The value as a short name: `1s kill leader`. */

@@ -117,10 +117,10 @@ export function readExperiment(path: string, text: string, subject: LabCapabilit
     expectations: top.expect.items().map((field) => expectationOf(field, variants)),
     accept: readAcceptedCauses(top.accept),
   };
-  effects.refuseIdle();
+  effects.noteIdle();
   rejectWhatCannotAct(experiment, top);
   source.end();
-  return experiment;
+  return { ...experiment, ...(source.idleNotes.size > 0 && { idleNotes: [...source.idleNotes] }) };
 }
 
 function worldFrom(
@@ -340,8 +340,10 @@ function faultOf(
     field.fail("cannot draw 'split', which names groups; draw 'bridge', or write it as 'split: …'");
   if (kinds.includes('bridge') && whom.isGiven && victims.length !== 1)
     whom.fail(`is ${whom.told}; it must name one, which reaches all others`);
-  if (kinds.includes('cut') && victims.length !== 2)
+  if (kind === 'cut' && victims.length !== 2)
     whom.fail(`is ${whom.told}; it must name two, as [${members.slice(0, 2).join(', ')}]`);
+  if (drawn.includes('cut') && victims.length < 2 && victims[0] !== 'all')
+    fault.draw.noteIdle("has 'cut', which cuts nothing unless 'whom' names two");
   const everyMs = fault.every.isGiven ? fault.every.duration(1000, { minMs: 1, maxMs: DURATION_MS_MAX }) : undefined;
   // The default duration of a periodic fault is shortened, because a fault as long as its period would leave no room to
   // randomize its start.
@@ -353,7 +355,7 @@ function faultOf(
   if (lossy && kinds.some((one) => FAULTS_WITH_OPTION.by.includes(one)))
     fault.draw.fail("cannot mix 'lossy-link' with a fault that takes 'by'; give each an entry of its own");
   if (kind !== undefined && LEADER_FAULTS.includes(kind) && victims.some((one) => one !== 'leader' && one !== 'any'))
-    whom.fail(`is ${whom.told}; this fault always hits the leader, so write '${kind}: leader'`);
+    whom.noteIdle(`always hits the leader; write '${kind}: leader'`);
   for (const option of ['for', 'by', 'loss', 'restart'] as const) {
     const takers = FAULTS_WITH_OPTION[option];
     effects.note(
@@ -415,9 +417,9 @@ function huntOf(
   const count = hunt.seeds.isGiven ? hunt.seeds.number(1, { min: 0, max: SEEDS_MAX, whole: true }) : undefined;
   const hasRuns = variants.some((variant) => countSafetyRuns(variant, count) > 0);
   if (hasRuns && count !== undefined && (tier === 'federation' || tier === 'scheduler'))
-    field.refuse("belongs to 'tier: consensus' or 'tier: nodes'");
+    field.noteIdle(`plays Kontiki's replicas, and examines nothing of 'tier: ${tier}'`);
   for (const one of [hunt.tier, hunt.profile, hunt.first])
-    if (one.isGiven && !hasRuns) one.refuse("is for runs under random faults, and there are none; set 'safety.seeds'");
+    if (!hasRuns) one.noteIdle("is for runs under random faults, and there are none; set 'safety.seeds'");
   return {
     tier: hunt.tier.choice(SAFETY_RUN_TIERS, 'consensus'),
     profile: hunt.profile.choice(SAFETY_RUN_PROFILES, 'hostile'),
@@ -439,7 +441,7 @@ function expectationOf(field: YamlField, variants: readonly LabVariant[]): Exper
   if ((given.lessThan.isGiven || given.moreThan.isGiven) && !given.variant.isGiven)
     field.fail("compares two variants: 'variant' must name the first");
   if (given.of.choice(EXPECTATION_STATISTICS, 'mean') !== 'mean' && (given.lessThan.isGiven || given.moreThan.isGiven))
-    given.of.refuse("is for 'below' and 'above'; variants are compared by their means, so leave it out");
+    given.of.noteIdle("is for 'below' and 'above'; variants are compared by their means");
   return {
     measure: measureOf(given.measure),
     of: given.of.choice(EXPECTATION_STATISTICS, 'mean'),

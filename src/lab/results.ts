@@ -205,9 +205,9 @@ function judgeOne(
   const hasFigures = (name: string): boolean => disqualifyingOutcome(results, name) === undefined;
   const values = hasFigures(variant) ? allMeasureValues(outcomes, measure) : [];
   const found = computeStatistic(values, of);
-  const about = (bound: string, count = values.length) => ({
+  const about = (bound: string) => ({
     variant,
-    count,
+    count: values.length,
     name: `${variant}: ${nameOf(of, measure)} ${bound}`,
   });
   const judged: ExpectationResult[] = [];
@@ -223,7 +223,8 @@ function judgeOne(
     const holds = significantDirection(difference) === direction;
     const text = `${variant}: mean ${measure} differs from ${other} by ${formatMeasurement(by)} (95 %: ${formatMeasurement(low)} to ${formatMeasurement(high)})`;
     const count = hasFigures(variant) && hasFigures(other) && isIntervalMeaningful(difference) ? difference.count : 0;
-    judged.push({ ...about(`${direction} than ${other}`, count), text: `${text}, expected ${direction}`, holds });
+    const name = `${variant}: ${nameOf('mean', measure)} ${direction} than ${other}`;
+    judged.push({ variant, count, name, text: `${text}, expected ${direction}`, holds });
   }
   return judged;
 }

@@ -46,15 +46,17 @@ const kindOf = ({ why }: ExperimentRunOutcome): string => why[0]?.split(':')[0] 
 
 /** Expands the planned faults into one entry each, so that the shrinker can remove them individually. */
 function spelledOut({ world, seed }: ExperimentRun): ExperimentWorld {
-  const faults = generateTimedFaults(world, seed).map(({ kind, victims, atMs, lastsMs, amount, awaitsSuccessor, restarts }) => ({
-    kinds: [kind],
-    victims,
-    atMs,
-    lastsMs,
-    amount,
-    ...(awaitsSuccessor && { awaitsSuccessor }),
-    ...(restarts !== undefined && { restarts }),
-  }));
+  const faults = generateTimedFaults(world, seed).map(
+    ({ kind, victims, atMs, lastsMs, amount, awaitsSuccessor, restarts }) => ({
+      kinds: [kind],
+      victims,
+      atMs,
+      lastsMs,
+      amount,
+      ...(awaitsSuccessor && { awaitsSuccessor }),
+      ...(restarts !== undefined && { restarts }),
+    }),
+  );
   return { ...world, faults };
 }
 

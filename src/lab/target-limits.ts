@@ -31,6 +31,12 @@ export function describeTargetLimits({ experiment, outcomes, origin }: Experimen
     isReal &&
       worlds.some(hasShortDelays) &&
       `real nodes add no delay below ${REAL_DELAY_MS_MIN} ms to a link or a sync, and round the others up to whole ms`,
+    isReal &&
+      worlds.some(({ work }) => work !== undefined) &&
+      "'work' has no effect on real nodes, whose work takes its real time",
+    isReal &&
+      (experiment.safety.count ?? 0) > 0 &&
+      "'safety' has no effect on real nodes, which get no random faults; play it with --target simulator",
     !isReal &&
       worlds.some(({ load, work }) => load.clients !== undefined && work === undefined) &&
       "work takes no time in the simulator, so real nodes answer waiting clients less often; 'work: fitted' changes that",

@@ -90,6 +90,7 @@ export function pairedDifferenceRows(results: ExperimentResults): string[][] {
 export function experimentWarnings(results: ExperimentResults): string[] {
   const measured = results.experiment.variants.filter(({ name }) => disqualifyingOutcome(results, name) === undefined);
   return [
+    ...(results.experiment.idleNotes ?? []),
     ...unequalCounts(results),
     ...describeTargetLimits(results).map((note) => `! ${note}`),
     ...measured.flatMap(({ name }) => notesOn(results, name)),

@@ -88,7 +88,11 @@ export function rejectOtherSimTierFields(
   ];
   for (const [name, field] of given) {
     const tiers = tiersOf(name);
-    if (tiers?.includes(tier) === false) field.refuse(`belongs to 'tier: ${tiers.join("' or 'tier: ")}'`);
+    if (tiers === undefined || tiers.includes(tier)) continue;
+    const why = `belongs to 'tier: ${tiers.join("' or 'tier: ")}'`;
+    // Releases have accepted these two in every tier.
+    if (name === 'warmup' || name === 'duration') field.noteIdle(why);
+    else field.refuse(why);
   }
 }
 

@@ -60,7 +60,7 @@ export function rejectWhatCannotAct(experiment: Experiment, top: Fields): void {
     for (const name of names) {
       const having = variants.filter((variant) => isSet(variant, name));
       if (having.length > 0 && !having.some((variant) => isMet(variant, worldOfVariant(experiment, variant))))
-        blamed.refuse(`has '${name}', which has an effect only with ${needs}`);
+        blamed.noteIdle(`has '${name}', which acts only with ${needs}`);
     }
   for (const variant of variants) {
     const world = worldOfVariant(experiment, variant);

@@ -175,15 +175,7 @@ const MISTAKES: [string, string, RegExp][] = [
     'tier: scheduler\nworkload: { pods: ./there.ts }',
     /workload: needs both files/,
   ],
-  ['a fault at the end', 'faults: [{ at: 10s, kill: n1 }]', /faults\[0\]: never happens: a run is over after 10000 ms/],
-  ['a period beyond the end', 'faults: [{ every: 11s, kill: n1 }]', /faults\[0\]: never happens/],
-  ['a victim that is ignored', 'faults: [{ transfer: n2 }]', /always hits the leader/],
-  ['a drawn cut with one victim', 'faults: [{ draw: [cut, kill], whom: n1 }]', /whom: is 'n1'; it must name two/],
   ['two drawn sizes', 'faults: [{ draw: [slow-link, lossy-link] }]', /cannot mix/],
-  ['a size that no varied fault has', 'faults: [{ kill: n1 }]\nvary: { faults.by: [1ms] }', /is not for kill/],
-  ['a kind of read without reads', 'load: { writesPerSecond: 1, reads: local }', /load.reads: is for reads/],
-  ['a profile without its runs', 'safety: { profile: calm }', /safety.profile: is for runs under random faults/],
-  ['a statistic in a comparison', 'expect: [{ of: p99, variant: today, lessThan: today }]', /of: is for 'below'/],
   ['invalid YAML', 'members: [3', /^e\.yaml:1:\d+: /],
   ['a list for a map', 'load: [1]', /load: is \[1\]; it must hold fields/],
 ];
@@ -192,6 +184,26 @@ for (const [what, text, message] of MISTAKES)
     const error = t.throws(() => read(text));
     t.true(isFault(error, 'LAB_FILE'));
     t.regex(error?.message ?? '', message);
+  });
+
+for (const [what, text, message] of [
+  ['a fault at the end', 'faults: [{ at: 10s, kill: n1 }]', /faults\[0\] never happens: a run is over after 10000 ms/],
+  ['a period beyond the end', 'faults: [{ every: 11s, kill: n1 }]', /faults\[0\] never happens/],
+  ['a victim that is ignored', 'faults: [{ transfer: n2 }]', /always hits the leader/],
+  ['a drawn cut with one victim', 'faults: [{ draw: [cut, kill], whom: n1 }]', /draw has 'cut', which cuts nothing/],
+  ['a size that no varied fault has', 'faults: [{ kill: n1 }]\nvary: { faults.by: [1ms] }', /is not for kill/],
+  ['a kind of read without reads', 'load: { writesPerSecond: 1, reads: local }', /load.reads is for reads/],
+  ['a profile without its runs', 'safety: { profile: calm }', /safety.profile is for runs under random faults/],
+  ['a statistic in a comparison', 'expect: [{ of: p99, variant: today, lessThan: today }]', /of is for 'below'/],
+  [
+    'a size of values without writes',
+    'load: { valueBytes: 9 }',
+    /^! line 1 has no effect: load.valueBytes is for writes/,
+  ],
+  ['a time for the scheduler', 'tier: scheduler\nduration: 1s', /^! line 2 has no effect: duration belongs to/],
+] as const)
+  test(`in an experiment file, ${what} is accepted as in the releases, and named as having no effect`, (t) => {
+    t.regex(read(text).idleNotes?.join() ?? '', message);
   });
 
 test('all errors in an experiment file are reported at once', (t) => {

@@ -2,9 +2,10 @@
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import { replayMeasurementFinding } from '#src/cli/lab/measurement-replay.ts';
-import { measurementCommand } from '#src/cli/lab/measurement.ts';
+import { compareResultsCommand, measurementCommand } from '#src/cli/lab/measurement.ts';
 import { MEASUREMENT_FLAGS } from '#src/cli/lab/run-flags.ts';
 import { readFlags } from '#src/cli/usage.ts';
 import type { ExperimentResults } from '#src/lab/results.ts';
@@ -50,9 +51,19 @@ for (const [title, text, expected, absent] of [
     /^\? .*not judged: .*could not be played: .*8 cores/,
   ],
   [
-    'calls a module that does not load a mistake',
+    'fails a variant whose module does not load, as the releases have documented',
     'rules: ./rules/paper.ts#absent',
-    /^\? .*mistake in the experiment: .*cannot be imported/,
+    /^✘ .*broken-rule[^]*cannot be imported/,
+  ],
+  [
+    'names a field without effect, and passes',
+    'load: { valueBytes: 9 }',
+    /^✔[^]*! line 2 has no effect: load.valueBytes/,
+  ],
+  [
+    'does not judge a fault that comes after the end',
+    'faults: [{ at: 2s, kill: n1 }]',
+    /^\? .*not judged[^]*never happens/,
   ],
 ] as const)
   test.serial(`a verdict ${title}`, async (t) => {
@@ -125,11 +136,22 @@ test.serial('a stored finding of an expect shows again', async (t) => {
   t.is(await replay(join(PROJECT, 'test/fixtures/run-finding/finding.json')), 1);
 });
 
-for (const [flags, message] of [
-  [['--port', '1'], /^--port is for real nodes/],
-  [['--precision', '5'], /^--precision .* only one/],
-  [['--target', 'local'], /^--workers is for the simulator/],
-] as const)
-  test.serial(`a flag without effect is refused: ${flags.join(' ')}`, async (t) => {
-    await t.throwsAsync(scratchLab(t).run('seeds: 1', ...flags), { message });
-  });
+test.serial('flags without effect are named, and the run goes on as in the releases', async (t) => {
+  const { mock: printed } = mock.method(console, 'error', () => undefined);
+  t.teardown(() => printed.restore());
+  t.like(await scratchLab(t).run('seeds: 1\nduration: 1s', '--port', '1', '--precision', '5'), { code: 0 });
+  t.regex(
+    printed.calls.map((call) => call.arguments[0]).join(),
+    /^! --port has no effect.*! --precision has no effect/,
+  );
+});
+
+test.serial('a comparison of results exits with 0, although the one from before the fix has a finding', async (t) => {
+  const { at, run } = scratchLab(t);
+  for (const [name, rules] of Object.entries({ before: 'throw new Error()', after: 'return true' })) {
+    writeFileSync(at('rules.mts'), `export default { sends() { ${rules}; } };`);
+    t.like(await run(`${OWN_RULES}\n${WRITES}\nseeds: 1`), { code: name === 'before' ? 1 : 0 });
+    copyFileSync(at('r.json'), at(`${name}.json`));
+  }
+  t.is(await compareResultsCommand([at('before.json'), at('after.json')], readFlags([], MEASUREMENT_FLAGS)), 0);
+});

@@ -85,7 +85,7 @@ export async function controllerExperimentCommand(
           again,
           tookMs: performance.now() - startedMs,
         });
-        writer.add(verdict);
+        writer.add(verdict, experiment.idleNotes);
         results.push({ variant: variant.name, seed, outcome: verdict.outcome, verdict: withFormerFaultNames(seen) });
       }
     }

@@ -57,7 +57,9 @@ export const LAB_USAGE_FORMS: readonly CommandUsageForm[] = [
   {
     names: 'compare FILE [FILE ...]',
     flags: MEASUREMENT_FLAGS,
-    notes: ['FILE: an experiment, or two results of run --json, from before and after a change'],
+    notes: [
+      'FILE: an experiment, or two results of run --json, from before and after a change; those give the exit code 0 whatever they hold',
+    ],
   },
   {
     names: 'stop',

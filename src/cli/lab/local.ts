@@ -12,7 +12,6 @@ import type { RoleLogRecord } from '#src/lab/leadership-history.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
 import { type LocalRunPorts, playLocalRun } from '#src/lab/local/run.ts';
 import { sharedStepClockMs } from '#src/host/step-file.ts';
-import { FITTED_WORK_COSTS } from '#src/sim/work-costs.ts';
 import { LocalLoad } from './local-load.ts';
 import { measureLocalWaterfalls } from './local-waterfall.ts';
 import {
@@ -57,10 +56,6 @@ export function requireLocalTargetSupport(experiment: Experiment): void {
         `--target local does not support '${field}', which ${variant.name} has: only simulated nodes have it; leave it out, or play it with --target simulator`,
       );
   }
-  if (experiment.safety.count)
-    throw new UsageError(
-      "--target local plays no random faults; leave 'safety' out, or play it with --target simulator",
-    );
   const leased = variants.find(({ settings }) => settings['reads'] === 'lease');
   if (leased !== undefined)
     throw new UsageError(
@@ -76,7 +71,7 @@ export function requireLocalTargetSupport(experiment: Experiment): void {
 
 function simulatorOnlyFieldOf(
   { policy, lifecycle, without = [], settings }: LabVariant,
-  { agents, work }: ExperimentWorld,
+  { agents }: ExperimentWorld,
 ): string | undefined {
   const { actorsOn = 'leader', cacheLagMs = 0 } = settings;
   const isGiven = {
@@ -84,8 +79,6 @@ function simulatorOnlyFieldOf(
     lifecycle: lifecycle !== undefined,
     without: without.length > 0,
     agents: agents !== undefined,
-    // The fitted costs are those that real nodes have by themselves.
-    work: work !== undefined && work !== FITTED_WORK_COSTS,
     actorsOn: actorsOn !== 'leader',
     cacheLagMs: cacheLagMs !== 0,
   };

@@ -36,7 +36,7 @@ import { prepareFigureOutput, writeFigures } from './figures.ts';
 import { findingPathOf, replayCommandOf } from './finding-files.ts';
 import { prepareHistoryFolder } from './history.ts';
 import { runExperimentLocally } from './local.ts';
-import { refuseIdleFlags } from './run-flags.ts';
+import { refuseIdleFlags, warnOfIdleFlags } from './run-flags.ts';
 import { writeRunFinding } from './saved-finding.ts';
 import { VerdictWriter } from './verdict-writer.ts';
 import { runCampaignOnWorkers, shrinkFailingRunInWorker } from './workers.ts';
@@ -101,10 +101,13 @@ async function withSavedFindings(
   return { ...verdict, findings: await Promise.all(verdict.findings.map(save)) };
 }
 
-/** Compares results that earlier runs have written. */
+/**
+ * Compares results that earlier runs have written. Those runs have given the exit codes of their findings, and the result
+ * from before a fix rightly has some, so this command fails only if it cannot write its files.
+ */
 export async function compareResultsCommand(paths: readonly string[], flags: ParsedFlags): Promise<number> {
   const ofRuns = ['seed', 'seeds', 'workers', 'precision', 'target', 'data', 'port', 'history', 'findings'];
-  refuseIdleFlags(flags, ofRuns, 'is for runs, and a comparison of results plays none; leave it out');
+  warnOfIdleFlags(flags, ofRuns, 'is for runs, and a comparison of results plays none');
   const writer = await VerdictWriter.open(flags, OUTPUTS);
   const figures = await prepareFigureOutput(flags);
   const all = await Promise.all(
@@ -114,9 +117,9 @@ export async function compareResultsCommand(paths: readonly string[], flags: Par
   const again = `${KONTIKI_INVOCATION} lab compare ${paths.map(quoteShellWord).join(' ')}`;
   printTables(results, writer, true);
   writer.add(judgeMeasurement(results));
-  const code = await writer.finish(measurementReportOf(results, again));
+  const isWritten = await writer.writeFiles(measurementReportOf(results, again));
   if (figures !== undefined) await writeFigures(results, figures);
-  return code;
+  return isWritten ? 0 : 1;
 }
 
 async function resultsFrom(path: string): Promise<ExperimentResults> {
@@ -163,13 +166,10 @@ export async function playMeasurement(
 }
 
 async function playOnWorkers(experiment: Experiment, flags: ParsedFlags, signal: AbortSignal) {
-  refuseIdleFlags(flags, ['history', 'data', 'port'], 'is for real nodes; add --target local');
+  refuseIdleFlags(flags, ['history'], 'is for real nodes; add --target local');
+  warnOfIdleFlags(flags, ['data', 'port'], 'is for real nodes; add --target local');
   if (experiment.variants.length < 2)
-    refuseIdleFlags(
-      flags,
-      ['precision'],
-      'is that of the difference between variants, and there is only one; leave it out',
-    );
+    warnOfIdleFlags(flags, ['precision'], 'is that of the difference between variants, and there is only one');
   const percent = readIntegerFlag(flags, 'precision', 0, { min: 0, max: 100 });
   const campaign = new ExperimentCampaign(experiment, { precision: percent / 100 });
   campaign.requireRuns();
@@ -186,11 +186,7 @@ async function playOnWorkers(experiment: Experiment, flags: ParsedFlags, signal:
 }
 
 async function playOnMachine(experiment: Experiment, flags: ParsedFlags, signal: AbortSignal) {
-  refuseIdleFlags(
-    flags,
-    ['workers', 'precision'],
-    'is for the simulator: real nodes play all runs, one at a time; leave it out',
-  );
+  warnOfIdleFlags(flags, ['workers', 'precision'], 'is for the simulator: real nodes play all runs, one at a time');
   const outcomes = await runExperimentLocally(experiment, {
     data: resolve(readTextFlag(flags, 'data', '')),
     port: readIntegerFlag(flags, 'port', 0, { min: 1, max: 64_000 }),

@@ -110,6 +110,11 @@ export function refuseIdleFlags({ values }: ParsedFlags, names: readonly string[
   if (name !== undefined) throw new UsageError(`--${name} ${why}`);
 }
 
+/** Warns of the named flags, which have no effect. Releases have accepted them, so scripts may have them. */
+export function warnOfIdleFlags({ values }: ParsedFlags, names: readonly string[], why: string): void {
+  for (const name of names) if (values[name] !== undefined) console.error(`! --${name} has no effect: it ${why}`);
+}
+
 /** Refuses all flags but those that are `taken`. */
 export function refuseOtherFlags(flags: ParsedFlags, taken: readonly string[], subject: string): void {
   const others = Object.keys(flags.values).filter((name) => !taken.includes(name));

@@ -30,9 +30,9 @@ export async function storyCommand(path: string, flags: ParsedFlags, signal: Abo
   );
   const play = createStoryRunner({ target, flags, signal });
   const writer = await VerdictWriter.open(flags);
-  for (const { story, question } of stories) {
+  for (const { story, question, idleNotes } of stories) {
     if (question !== '') writer.print(`${question}\n`);
-    writer.add(await play(story));
+    writer.add(await play(story), idleNotes);
     if (signal.aborted) break;
   }
   return writer.finish({

@@ -3,7 +3,7 @@ import { readTextFile } from '#src/host/user-files.ts';
 import { renderVerdictPage, type VerdictPage } from '#src/lab/verdict/html.ts';
 import { formatVerdictsAsJunit } from '#src/lab/verdict/junit.ts';
 import { formatVerdict } from '#src/lab/verdict/text.ts';
-import { type LabVerdict, OUTCOME_EXIT_CODES, worstOutcome } from '#src/lab/verdict/verdict.ts';
+import { type LabVerdict, OUTCOME_EXIT_CODES, type VerdictOutcome, worstOutcome } from '#src/lab/verdict/verdict.ts';
 import { type CommandOutput, resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { type ParsedFlags, quoteShellWord } from '../usage.ts';
@@ -43,22 +43,31 @@ export class VerdictWriter {
   };
 
   /** Prints the verdict at once, so that a full disk or a second Ctrl-C loses only the files. */
-  add(verdict: LabVerdict): void {
+  add(judged: LabVerdict, notes: readonly string[] = []): void {
+    const verdict = { ...judged, notes: [...notes, ...judged.notes] };
     this.#verdicts.push(verdict);
     this.print(`${formatVerdict(verdict).join('\n')}\n`);
   }
 
   /** Writes the files, and returns the exit code. A file that cannot be written is no finding, and no pass either. */
   async finish(report: ExperimentReport): Promise<number> {
+    const isWritten = await this.writeFiles(report);
+    return OUTCOME_EXIT_CODES[worstOutcome([this.#outcome(), isWritten ? 'passed' : 'not-judged'])];
+  }
+
+  /** Returns false if a file could not be written. */
+  writeFiles(report: ExperimentReport): Promise<boolean> {
     const verdicts = this.#verdicts;
-    const outcome = worstOutcome(verdicts.map((verdict) => verdict.outcome));
-    const isWritten = await writeCommandOutputs(this.#outputs, {
+    return writeCommandOutputs(this.#outputs, {
       ...report.texts,
-      json: () => `${JSON.stringify({ name: report.name, outcome, verdicts, ...report.json?.() })}\n`,
+      json: () => `${JSON.stringify({ name: report.name, outcome: this.#outcome(), verdicts, ...report.json?.() })}\n`,
       junit: () => formatVerdictsAsJunit(verdicts),
       html: () => renderVerdictPage(verdicts, report),
     });
-    return OUTCOME_EXIT_CODES[isWritten ? outcome : worstOutcome([outcome, 'not-judged'])];
+  }
+
+  #outcome(): VerdictOutcome {
+    return worstOutcome(this.#verdicts.map(({ outcome }) => outcome));
   }
 }
 

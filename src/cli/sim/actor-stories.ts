@@ -11,5 +11,7 @@ export const shippedStoriesPath = (name: string): string =>
 export function readActorStories(given: string): ActorStory[] {
   const path = experimentPath(given);
   const file = { path, text: readExperimentFileText(path) };
-  return readStories(file, { engine: 'exhaustive', files: storyFilesBeside(path) }).map(({ story }) => story);
+  const stories = readStories(file, { engine: 'exhaustive', files: storyFilesBeside(path) });
+  for (const note of stories.flatMap(({ idleNotes }) => idleNotes)) console.error(note);
+  return stories.map(({ story }) => story);
 }

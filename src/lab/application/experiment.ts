@@ -30,6 +30,8 @@ export interface ApplicationExperiment {
   expect: ApplicationExpectations;
   /** The causes of known findings. */
   accept: string[];
+  /** The verdicts' lines about fields without effect. */
+  idleNotes?: string[];
   variants: ApplicationVariant[];
 }
 
@@ -126,15 +128,12 @@ export function readApplicationExperiment(path: string, text: string, read: Mani
       ofExpect.get('outage'),
       ...(client.count > 1 ? [ofClient.get('count')] : []),
     ];
-    for (const one of idle)
-      if (one?.isGiven) one.refuse("is for 'faults', and has no effect on crash states; add a fault, or leave it out");
+    for (const one of idle) one?.noteIdle("is for 'faults', and not for crash states");
     if (experiment.crashStates.container !== undefined)
-      ofClient
-        .get('image')
-        ?.refuse("has no effect, since the commands run in 'crashStates.container'; leave one of them out");
+      ofClient.get('image')?.noteIdle("is not used, since the commands run in 'crashStates.container'");
   }
   source.end();
-  return experiment;
+  return { ...experiment, ...(source.idleNotes.size > 0 && { idleNotes: [...source.idleNotes] }) };
 }
 
 /** Returns the experiment that a run of this variant plays: without the other variants, and what is accepted of them. */

@@ -90,8 +90,8 @@ function readFault(field: YamlField, outer: Record<string, string> | undefined):
     inRecovery: inRecovery.items().flatMap((item) => readFault(item, given)),
   };
   if (request === undefined) return [];
-  if (seed.isGiven && request.kind !== 'power' && entry.pods !== 'one' && entry.pods !== 'other')
-    seed.refuse('chooses one of the Pods, or the blocks of a power cut, and this fault has neither; leave it out');
+  if (request.kind !== 'power' && entry.pods !== 'one' && entry.pods !== 'other')
+    seed.noteIdle('chooses one of the Pods, or the blocks of a power cut, and this fault has neither; leave it out');
   if (request.forMs > 0 && entry.meanwhile.some(({ afterMs = 0 }) => afterMs >= request.forMs))
     meanwhile.fail(
       `would begin only when ${request.kind} has ended; lower its 'after' to less than ${request.forMs / 1000}s`,

@@ -79,6 +79,7 @@ function applicationEvidenceOf(
     findings: findings.map(({ finding }) => finding),
     mistakes: instrumentFailure === undefined && end?.outcome === 'mistake' ? [end.reason] : [],
     doubts: listDoubts(),
+    notes: experiment.idleNotes ?? [],
     cases: run.faults.map((fault, at) => {
       const objection = whyFaultProvesNothing(fault);
       return {

@@ -35,6 +35,8 @@ export interface ControllerExperiment {
   /** The causes of findings that are known. */
   accept: string[];
   ignore: IgnoredDifference[];
+  /** The verdicts' lines about fields without effect. */
+  idleNotes: string[];
   /** The path of a module with invariants. */
   invariants?: string;
   /** The maximum number of injection points. An experiment with more is rejected. */

@@ -33,8 +33,7 @@ export function readControllerExperiment(
     top.pods.fail("is 'real', but the simulator runs no containers; use 'pretended', or a controller with 'run'");
   if (pods === 'real' && story.some((step) => step.do === 'pods'))
     top.pods.fail("is 'real', but a step 'pods' works only on pretended Pods; use 'pretended'");
-  if (pods === 'real' && top.nodes.isGiven)
-    top.nodes.refuse("counts pretended nodes, and 'pods' is 'real'; leave it out");
+  if (pods === 'real') top.nodes.noteIdle("counts pretended nodes, and 'pods' is 'real'");
   const quietMs = top.quiet.duration(0, { minMs: 10, maxMs: HOUR_MS });
   const patienceMs = top.patience.duration(0, { minMs: Math.max(10, quietMs), maxMs: HOUR_MS });
   const experiment: ControllerExperiment = {
@@ -48,6 +47,7 @@ export function readControllerExperiment(
     runsMax: top.runsMax.number(2000, { min: 1, max: 1_000_000, whole: true }),
     unjudgedMax: top.unjudgedMax.number(0, { min: 0, max: 1_000_000, whole: true }),
     ignore: top.ignore.items().map(ignoredOf),
+    idleNotes: [...source.idleNotes],
     ...(quietMs > 0 ? { quietMs } : {}),
     ...(patienceMs > 0 ? { patienceMs } : {}),
   };

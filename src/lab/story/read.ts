@@ -67,7 +67,7 @@ export function readStoryFaults(field: YamlField, engine: StoryEngine): Map<stri
 export function readStories(
   { path, text }: { path: string; text: string },
   reading: { engine: StoryTarget; files: StoryFiles },
-): { story: ActorStory; question: string }[] {
+): { story: ActorStory; question: string; idleNotes: string[] }[] {
   // Each document is preceded by empty lines, so that its mistakes get the numbers of the file's lines.
   const parts = text.split(/(?<!^%.*\r?\n)^(?=---\s)/m);
   const all = parts.map(
@@ -88,7 +88,7 @@ export function readStories(
     source.end();
     refuseWhatCannotAct(story, top);
     source.end();
-    return { story, question };
+    return { story, question, idleNotes: [...source.idleNotes] };
   });
 }
 
@@ -129,7 +129,7 @@ function refuseWhatCannotAct(story: ActorStory, top: StoryFields): void {
   for (const image of neverReady.filter(
     (one) => !written.includes(`"image":"${one}"`) && !written.includes(`"to":"${one}"`),
   ))
-    top.neverReady.fail(`has '${image}', and no manifest or step has that image; check its spelling`);
+    top.neverReady.noteIdle(`has '${image}', and no manifest or step has that image; check its spelling`);
   for (const name of require.filter((one) => waive.includes(one)))
     top.require.fail(`has '${name}', and so has 'waive'; keep one`);
   const nodes = Array.from({ length: story.nodes }, (_, at) => `Node/${storyNodeName(at)}`);

@@ -79,10 +79,13 @@ test('the former form and name of a fault mean the same as the present ones', (t
   t.deepEqual(former, present);
 });
 
+test('a seed that chooses nothing is accepted as in the releases, and named', (t) => {
+  t.regex(readWith({ faults: '{ kill: a=b, seed: 1 }' }).idleNotes!.join(), /has no effect: faults.seed chooses/);
+});
+
 for (const [fields, message] of [
   [{ faults: '{ kill: a=b, power: a=b }' }, /needs one fault with its target/],
   [{ faults: '{ kill: same }' }, /faults.kill: is "same"; it must be pod/],
-  [{ faults: '{ kill: a=b, seed: 1 }' }, /seed: chooses one of the Pods/],
   [{ variants: '[{ name: a, values: { A: 1 } }, { name: b }]' }, /apply: uses \$\{A\}, which the variant 'b' lacks/],
   [{ client: '{ write: w, read: r, count: 17 }' }, /client.count: is 17; it must be a whole number from 1 to 16/],
   [{ client: '{ write: w, read: r, model: register }', expect: '{ staleReads: 0 }' }, /staleReads: is only for a set/],

@@ -20,7 +20,8 @@ interface Row {
   given?: File;
   /** What is wrong with the store. */
   defect?: 'loses' | 'never returns';
-  isRefusedByCrashStates?: true;
+  /** What crash states say of it, since they have no use for it. */
+  inCrashStates?: 'is refused' | 'is named';
 }
 
 const ISOLATE = { faults: { isolate: 'app=db', for: '1s' } };
@@ -30,20 +31,20 @@ const ROWS: Record<string, Row> = {
   order: {
     value: 'listed',
     given: { faults: ['kill', 'power'].map((kind) => ({ [kind]: 'app=db', times: 2 })) },
-    isRefusedByCrashStates: true,
+    inCrashStates: 'is named',
   },
   accept: { value: 'lost writes *', defect: 'loses' },
   'variants.name': { value: 'lazy', defect: 'loses' },
-  'client.count': { value: 2, isRefusedByCrashStates: true },
-  'client.model': { value: 'register', isRefusedByCrashStates: true },
+  'client.count': { value: 2, inCrashStates: 'is named' },
+  'client.model': { value: 'register', inCrashStates: 'is refused' },
   'client.probe': { value: 'x' },
   'client.check': { value: 'x' },
   'client.timeout': { value: '1s' },
   'expect.lostWrites': { value: 9, defect: 'loses' },
-  'expect.staleReads': { value: 0, isRefusedByCrashStates: true },
+  'expect.staleReads': { value: 0, inCrashStates: 'is named' },
   'expect.duplicates': { value: 0 },
   'expect.reordered': { value: 0 },
-  'expect.outage': { value: '100ms', isRefusedByCrashStates: true },
+  'expect.outage': { value: '100ms', inCrashStates: 'is named' },
   'expect.recovery': { value: '1s', defect: 'never returns' },
   ...Object.fromEntries(
     POD_FAULT_KINDS.map((kind) => [`faults.${kind}`, { value: 'pod/db-1', given: { faults: { [kind]: 'app=db' } } }]),
@@ -119,18 +120,17 @@ async function play(t: ExecutionContext, file: File, defect: Row['defect']): Pro
 }
 
 for (const engine of Object.keys(ENGINES) as Engine[])
-  for (const [name, { value, given, defect, isRefusedByCrashStates }] of Object.entries(ROWS)) {
+  for (const [name, { value, given, defect, inCrashStates }] of Object.entries(ROWS)) {
     const [field = '', part] = name.split('.');
     if (field in ENGINES && field !== engine) continue;
-    const isRefused = engine === 'crashStates' && isRefusedByCrashStates;
-    const control: File = { ...ENGINES[engine], ...(!isRefused && given) };
+    const fate = (engine === 'crashStates' && inCrashStates) || 'acts';
+    const control: File = { ...ENGINES[engine], ...(fate === 'acts' && given) };
     const trial = { ...control, [field]: part === undefined ? value : { ...(control[field] as File), [part]: value } };
-    test.serial(`${engine}: ${name} ${isRefused ? 'is refused' : 'acts'}`, async (t) => {
-      if (isRefused)
-        await t.throwsAsync(play(t, trial, defect), {
-          code: 'LAB_FILE',
-          message: /no effect on crash states|not a register/,
-        });
+    test.serial(`${engine}: ${name} ${fate}`, async (t) => {
+      if (fate === 'is refused')
+        await t.throwsAsync(play(t, trial, defect), { code: 'LAB_FILE', message: /not a register/ });
+      else if (fate === 'is named')
+        t.regex(await play(t, trial, defect), new RegExp(`! line 1 has no effect: ${name} `));
       else {
         const without = await play(t, control, defect);
         t.true(without === (await play(t, control, defect)), 'the control repeats');

@@ -4,6 +4,8 @@ import { requireLocalTargetSupport } from '#src/cli/lab/local.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { ExperimentCampaign } from '#src/lab/campaign.ts';
 import { EXPERIMENT_FAULTS } from '#src/lab/experiment.ts';
+import type { ExperimentResults } from '#src/lab/results.ts';
+import { describeTargetLimits } from '#src/lab/target-limits.ts';
 import { reportPageOf } from '../reports.ts';
 import { assertActs, assertMeasures, type Column, COLUMNS, experimentOf, refusalOf, ROWS } from './table.ts';
 
@@ -68,11 +70,11 @@ for (const [name, [control, trial]] of Object.entries(FRAMES))
 
 for (const [option, value] of Object.entries({ for: '300ms', by: '30ms', loss: 0.1, whom: 'n2' }))
   for (const row of ROWS.filter(({ name }) => (EXPERIMENT_FAULTS as readonly string[]).includes(name)))
-    test.serial(`'${option}' of ${row.name} acts or is refused`, async (t) => {
+    test.serial(`'${option}' of ${row.name} acts or is named`, async (t) => {
       const [entry] = row.set['faults'] as [object];
       const trial = { name: option, acts: row.acts, given: row.set, set: { faults: [{ ...entry, [option]: value }] } };
       const refusal = refusalOf('consensus', trial);
-      if (refusal !== '') t.regex(refusal, new RegExp(`faults\\[0\\].${option}: is (not|only) for`));
+      if (refusal !== '') t.regex(refusal, new RegExp(`faults\\[0\\].${option} is (not|only) for`));
       else if (row.name === 'clock-jump') await assertActs(t, 'consensus', { ...row, given: trial.set });
       else await assertActs(t, 'consensus', trial);
     });
@@ -108,7 +110,7 @@ test('the table has a row for every field, fault and setting', (t) => {
 });
 
 for (const column of Object.keys(COLUMNS) as Column[])
-  test(`${column}: whatever does not act is refused`, (t) => {
+  test(`${column}: whatever does not act is refused or named`, (t) => {
     const silent = ROWS.filter((row) => {
       const [field = ''] = Object.keys(row.set);
       const names = [
@@ -143,20 +145,18 @@ test('real nodes refuse what only the simulator has, and name it', (t) => {
     },
   );
   t.deepEqual(refused, [
-    ...[
-      'agents',
-      'work.message',
-      'work.kilobyte',
-      'work.request',
-      'core',
-      'policy',
-      'lifecycle',
-      'without',
-      'mutations',
-    ],
+    ...['agents', 'core', 'policy', 'lifecycle', 'without', 'mutations'],
     ...['clock-jump', 'transfer', 'remove', 'last-heartbeat'],
     ...['reads', 'actorsOn', 'actorLeaseMs', 'cacheLagMs'],
   ]);
+});
+
+test('real nodes name the fields that they have no use for', (t) => {
+  const experiment = experimentOf({ work: { message: '1ms' }, safety: { seeds: 1 } });
+  requireLocalTargetSupport(experiment);
+  const origin = { target: 'local' } as NonNullable<ExperimentResults['origin']>;
+  const notes = describeTargetLimits({ experiment, outcomes: [], origin, version: '', tookMs: 0, cases: {} });
+  t.regex(notes.join('\n'), /^'work' has no effect.*\n'safety' has no effect/);
 });
 
 for (const column of ['consensus', 'core', 'scheduler'] as const)

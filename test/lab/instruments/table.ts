@@ -1,6 +1,6 @@
 /**
  * One table of everything that an experiment's file can ask for, played in every column: on each tier, with a foreign
- * core, and on real nodes. In each cell the thing must act, or be refused.
+ * core, and on real nodes. In each cell the thing must act, be refused, or be named as having no effect.
  */
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
@@ -263,11 +263,10 @@ function play(experiment: Experiment): Promise<ExperimentRunOutcome> {
 const notesOf = (experiment: Experiment, outcomes: ExperimentRunOutcome[]): string =>
   experimentWarnings({ experiment, outcomes, version: '', tookMs: 0, cases: {} }).join('\n');
 
-/** Returns why the column does not take the row, or '' if it does. */
+/** Returns why the column refuses the row or names it as having no effect, or '' if it takes it. */
 export function refusalOf(column: Column, { set }: Row): string {
   try {
-    experimentOf(COLUMNS[column], set);
-    return '';
+    return notesOf(experimentOf(COLUMNS[column], set), []).replaceAll(/^(?!! line ).*\n?/gm, '');
   } catch (error) {
     if (!isFault(error, 'LAB_FILE')) throw error;
     return errorMessageOf(error);

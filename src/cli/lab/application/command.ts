@@ -21,7 +21,7 @@ import { KONTIKI_INVOCATION } from '../../self.ts';
 import { type ParsedFlags, quoteShellWord, readChoiceFlag, readIntegerFlag, readTextFlag } from '../../usage.ts';
 import { readExperimentFileText } from '../file.ts';
 import { findingPathOf, replayCommandOf } from '../finding-files.ts';
-import { refuseIdleFlags, refuseOtherFlags } from '../run-flags.ts';
+import { refuseIdleFlags, refuseOtherFlags, warnOfIdleFlags } from '../run-flags.ts';
 import { type SavedRunFinding, writeRunFinding } from '../saved-finding.ts';
 import { VerdictWriter } from '../verdict-writer.ts';
 import { holdKeptState, runCrashStates, withKeptStateFlags } from './crash-states/crash-states.ts';
@@ -56,10 +56,10 @@ export async function playApplicationFile(
 ): Promise<number> {
   const { path, flags, signal, isReplay } = given;
   const experiment = withKeptStateFlags(withFlags(whole, flags), flags);
-  refuseFlagsWithoutEffect(experiment, flags);
+  checkFlagsWithoutEffect(experiment, flags);
   if (flags.values['hold'] === true) return await holdKeptState({ experiment, path, flags, signal });
   const first = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
-  const count = readIntegerFlag(flags, 'seeds', 1, { min: 1, max: 1000 });
+  const count = 'state' in flags.values ? 1 : readIntegerFlag(flags, 'seeds', 1, { min: 1, max: 1000 });
   const shrinkRuns = readIntegerFlag(flags, 'shrink', 0, { min: 0, max: 20 });
   const keptFolder = readTextFlag(flags, 'state', '');
   const isDryRun = flags.values['dry-run'] === true;
@@ -131,12 +131,12 @@ function evidenceFolderOf(
   };
 }
 
-function refuseFlagsWithoutEffect({ faults }: ApplicationExperiment, flags: ParsedFlags): void {
+function checkFlagsWithoutEffect({ faults }: ApplicationExperiment, flags: ParsedFlags): void {
   refuseOtherFlags(flags, Object.keys(APPLICATION_RUN_FLAGS), 'an experiment on an application');
-  if (faults.length === 0)
-    refuseIdleFlags(flags, ['times', 'shrink'], "is for 'faults', and has no effect on crash states; leave it out");
-  if ('dry-run' in flags.values)
-    refuseIdleFlags(flags, ['junit', 'shrink'], 'needs faults, and --dry-run injects none; leave out one of them');
+  if (faults.length === 0) warnOfIdleFlags(flags, ['times', 'shrink'], "is for 'faults', and not for crash states");
+  if (!('dry-run' in flags.values)) return;
+  refuseIdleFlags(flags, ['junit'], 'needs faults, and --dry-run injects none; leave out one of them');
+  warnOfIdleFlags(flags, ['shrink'], 'needs faults, and --dry-run injects none');
 }
 
 function withFlags(experiment: ApplicationExperiment, flags: ParsedFlags): ApplicationExperiment {

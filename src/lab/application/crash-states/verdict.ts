@@ -54,7 +54,7 @@ export function judgeCrashStates(
     ],
     mistakes: end?.isMistake ? [end.reason] : [],
     doubts: end === undefined ? doubts : [end.reason],
-    notes: describeCoverage(run),
+    notes: [...(experiment.idleNotes ?? []), ...describeCoverage(run)],
     cases: rounds.map((round) => ({
       name: `${NOUNS[round.kind]}s${round.recorded ? ` with ${round.recorded.commits} commits` : ''}`,
       finding: round === rounds.at(-1) ? finding : undefined,

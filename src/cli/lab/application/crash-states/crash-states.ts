@@ -26,7 +26,7 @@ import type { VariantRunOptions } from '#src/lab/application/variant-run.ts';
 import { formatVerdict } from '#src/lab/verdict/text.ts';
 import { type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
 import { type ParsedFlags, quoteShellWord, readTextFlag, UsageError } from '../../../usage.ts';
-import { refuseIdleFlags } from '../../run-flags.ts';
+import { refuseIdleFlags, warnOfIdleFlags } from '../../run-flags.ts';
 import { type ApplicationSetup, withApplicationTestbed } from '../testbed.ts';
 import { BlockFile } from './block-file.ts';
 import { readKeptState, readKeptVariant, writeKeptState } from './kept-state.ts';
@@ -55,7 +55,8 @@ export function withKeptStateFlags(experiment: ApplicationExperiment, flags: Par
   if (folder === '') return experiment;
   if (experiment.crashStates === undefined)
     throw new UsageError("--state needs an experiment with the field 'crashStates'");
-  refuseIdleFlags(flags, ['dry-run', 'seeds'], 'does not go with --state; leave it out');
+  refuseIdleFlags(flags, ['dry-run'], 'does not go with --state; leave it out');
+  warnOfIdleFlags(flags, ['seeds'], 'draws new states, and --state names one');
   if ('hold' in flags.values)
     refuseIdleFlags(flags, ['json', 'junit', 'html'], 'does not go with --hold; leave it out');
   const name = readKeptVariant(folder);
