@@ -327,6 +327,8 @@ class MemoryDisk implements SimDisk {
   }
 
   #syncCall(finish: () => void): Promise<void> {
+    // Nobody clears the `hang` of a crashed disk, so a sync that has waited for it would try again without end.
+    if (this.#crashed) return never();
     const { hang, syncDelayMs, onCall } = this.faults;
     onCall?.('sync');
     return hang?.then(() => this.#syncCall(finish)) ?? this.#call(this.#delays.sync + syncDelayMs, finish);
