@@ -67,11 +67,20 @@ type WorldFields = Record<(typeof WORLD_FIELDS)[number], YamlField>;
 /** The fields of an experiment's conditions that have subfields. */
 const PARTED = ['pods', 'workload', 'network', 'disk', 'work', 'load', 'faults'];
 
+/**
+ * Invariants are asked about every stored state, and learn when all is at rest. A measurement has neither to offer: it
+ * ends at its `duration`, and the watches of all kinds would be load on the members whose times it measures.
+ */
+const WHY_NO_INVARIANTS =
+  'is not for a measurement, which never waits for rest, and whose figures would include the watches that feed them; ' +
+  "put 'setup', 'story' and 'invariants' in a file without 'tier', and play that with --target simulator or --target local";
+
 /** Parses an experiment's file. Faults: LAB_FILE, listing every error with its line. */
 export function readExperiment(path: string, text: string, subject: LabCapabilities): Experiment {
   const source = new YamlSource(path, text);
   const { root } = source;
-  const top = root.fields([
+  root.entries().get('invariants')?.refuse(WHY_NO_INVARIANTS);
+  const top = (root.isMap ? root.without('invariants') : root).fields([
     'name',
     'question',
     'tier',
