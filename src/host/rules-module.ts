@@ -24,22 +24,27 @@ export async function loadRaftRules(path: string | undefined): Promise<Partial<R
 /** How many times this process has loaded a module. */
 let readings = 0;
 
-/**
- * Loads the default export of a module, or a named one as in `policies.ts#bestFit`, without any state from an earlier
- * run. Node never frees a module, so many runs need several processes. Faults: LAB_RULES.
- */
+/** Loads the default export of a module, or a named one as in `policies.ts#bestFit`. Faults: LAB_RULES. */
 export async function loadFreshModuleExport(path: string | undefined): Promise<unknown> {
   if (path === undefined) return undefined;
+  const [, file = path, name = 'default'] = /^(.*\.[mc]?[jt]s)(?:#(\w+))?$/.exec(path) ?? [];
+  const module = await loadFreshModule(file);
+  if (name === 'default' || name in module) return module[name];
+  const why = `it has no export '${name}'; there are ${Object.keys(module).join(', ')}`;
+  throw new Fault('LAB_RULES', `${path} cannot be imported: ${why}`, 'never');
+}
+
+/**
+ * Loads a module without any state from an earlier run. Node never frees a module, so many runs need several processes.
+ * Faults: LAB_RULES.
+ */
+export async function loadFreshModule(path: string): Promise<Record<string, unknown>> {
   // A query string is added to the URL, because Node reloads a module only when its URL differs.
   const mark = readings === 0 ? '' : `?reading=${readings}`;
   readings += 1;
-  const [, file = path, name = 'default'] = /^(.*\.[mc]?[jt]s)(?:#(\w+))?$/.exec(path) ?? [];
   const hooks = mark === '' ? undefined : registerHooks({ resolve: marking(mark) });
   try {
-    const module = await importUserModule(pathToFileURL(file).href + mark);
-    if (name !== 'default' && !(name in module))
-      throw new Error(`it has no export '${name}'; there are ${Object.keys(module).join(', ')}`);
-    return module[name];
+    return await importUserModule(pathToFileURL(path).href + mark);
   } catch (error) {
     throw new Fault('LAB_RULES', `${path} cannot be imported: ${errorMessageOf(error)}`, 'never', error);
   } finally {

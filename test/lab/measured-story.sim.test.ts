@@ -1,5 +1,6 @@
 /** A story as the workload of a measurement. */
 import test from 'ava';
+import { findUnconverged } from '#src/lab/story/convergence.ts';
 import { playTrial } from './play.ts';
 
 const SETUP = `setup:
@@ -38,4 +39,17 @@ test.serial('a step that the API refuses is a mistake', async (t) => {
   const { isMistake, why } = await play('members: 1\nstory: [{ scale: deploy/absent, replicas: 2 }]');
   t.true(isMistake);
   t.regex(why.join(), /^step 1 .* 404/);
+});
+
+test('a ReplicationController has converged only when its Pods run', (t) => {
+  const metadata = { name: 'a', namespace: 'default', generation: 1 };
+  const status = { observedGeneration: 1, replicas: 1, availableReplicas: 1 };
+  const controller = { kind: 'ReplicationController', metadata, spec: { replicas: 1, selector: { app: 'a' } }, status };
+  const podOf = (app: string) => ({
+    kind: 'Pod',
+    metadata: { ...metadata, labels: { app } },
+    status: { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] },
+  });
+  t.is(findUnconverged([controller, podOf('other')]), controller);
+  t.is(findUnconverged([controller, podOf('a')]), undefined);
 });

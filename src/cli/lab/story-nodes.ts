@@ -1,7 +1,7 @@
 /** Gives each run of a story a new cluster of whole nodes: simulated ones, or processes of this machine. */
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { loadFreshModuleExport } from '#src/host/rules-module.ts';
+import { loadFreshModule, loadFreshModuleExport } from '#src/host/rules-module.ts';
 import { playStoryOnNodes, type StoryRunSetup } from '#src/lab/story/on-nodes.ts';
 import { storyNodesOnServers } from '#src/lab/story/real-nodes.ts';
 import { playSeedsOfStory, type StorySeedsOptions } from '#src/lab/story/seeds.ts';
@@ -24,7 +24,8 @@ export async function playStorySeeds(story: ActorStory, options: Options): Promi
     const lifecycle = await loadFreshModuleExport(story.lifecycle);
     return runAsyncSimulation((settle) => playStoryOnSimulatedNodes(setup, { settle, lifecycle, signal }));
   };
-  return playSeedsOfStory(story, { ...options, invariants: await loadFreshModuleExport(story.invariants), play });
+  const invariants = story.invariants === undefined ? undefined : await loadFreshModule(story.invariants);
+  return playSeedsOfStory(story, { ...options, invariants, play });
 }
 
 async function playOnProcesses(setup: StoryRunSetup, { flags, port, signal }: Options): Promise<LabFinding[]> {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { RAFT_MUTATIONS } from '#src/consensus/raft/raft.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
-import { loadFreshModuleExport, loadRaftRules } from '#src/host/rules-module.ts';
+import { loadFreshModule, loadRaftRules } from '#src/host/rules-module.ts';
 import { BACKUPS_SIM_CASE_SCHEMA, createBackupsSimWorld } from '#src/search/backups/world.ts';
 import type { ConsensusCoreChoice } from '#src/sim/cores/core.ts';
 import { PLANTED_ACTOR_BUGS } from '#src/search/actors/planted-bugs.ts';
@@ -164,7 +164,7 @@ export const SIM_SEARCH_WORLDS: Readonly<Record<string, Known>> = {
 export function loadActorsSimWorld({ mutation = '' }: CodeUnderTest, stories?: readonly ActorStory[]): ActorsSimWorld {
   return createActorsSimWorld({
     settle: waitForPromisesToSettle,
-    loadModule: loadFreshModuleExport,
+    loadModule: loadFreshModule,
     bug: PLANTED_ACTOR_BUGS[mutation],
     stories: stories ?? readActorStories(shippedStoriesPath('small.yaml')),
     samplesStories: stories !== undefined,

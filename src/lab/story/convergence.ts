@@ -14,6 +14,7 @@ const STATUS_COUNTS: Record<string, readonly string[]> = {
   Deployment: ['replicas', 'updatedReplicas', 'availableReplicas'],
   StatefulSet: ['replicas', 'updatedReplicas', 'availableReplicas'],
   ReplicaSet: ['replicas', 'availableReplicas'],
+  ReplicationController: ['replicas', 'availableReplicas'],
   DaemonSet: ['updatedNumberScheduled', 'numberAvailable'],
 };
 
@@ -34,10 +35,10 @@ function hasConverged(object: KubeObject, serving: readonly Pod[]): boolean {
   if (counts === undefined) return true;
   const { spec, status = {} } = object as Workload;
   const wanted = spec.replicas ?? status['desiredNumberScheduled'] ?? 0;
+  const labels = kind === 'ReplicationController' ? spec.selector : spec.selector?.matchLabels;
   // After the loss of a Pod the status is outdated for a moment, and no generation shows that.
   const own = serving.filter(
-    ({ metadata: pod }) =>
-      pod.namespace === metadata?.namespace && containsFields(pod.labels ?? {}, spec.selector?.matchLabels ?? {}),
+    ({ metadata: pod }) => pod.namespace === metadata?.namespace && containsFields(pod.labels ?? {}, labels ?? {}),
   );
   return (
     status['observedGeneration'] === metadata?.generation &&

@@ -21,8 +21,8 @@ export interface StorySeedsOptions {
   target: SavedStoryRun['target'];
   seeds: { first: number; count: number };
   signal: AbortSignal;
-  /** The default export of the story's module. */
-  invariants: unknown;
+  /** The exports of the story's module. */
+  invariants: Record<string, unknown> | undefined;
   play: (setup: StoryRunSetup) => Promise<LabFinding[]>;
   /** Returns the command that replays it. */
   save: (cause: string, run: SavedStoryRun) => Promise<string>;

@@ -26,6 +26,7 @@ export function decideStoryVerdict(story: ActorStory, outcome: StoryOutcome, too
       checks: tally.checks(),
       models: [...tally.models],
       notes: [
+        ...tally.notes,
         ...notes,
         ...wrapList('waived:', story.waive),
         ...wrapList('no built-in check looks at:', [...new Set(unjudged.map(titleOfObject))]),

@@ -21,10 +21,16 @@ export class StoryChecks {
   readonly #own: [string, StoryInvariant][];
   readonly #named: ReadonlySet<string>;
 
-  /** `exported` is the default export of the story's `invariants`. Faults: LAB_INVARIANT; SIM_STORY for a wrong name. */
-  constructor(story: ActorStory, exported: unknown, tally: StoryTally) {
+  /** `module` has the exports of the story's `invariants`. Faults: LAB_INVARIANT; SIM_STORY for a wrong name. */
+  constructor(story: ActorStory, module: Record<string, unknown> | undefined, tally: StoryTally) {
     const { invariants, waive, require = [] } = story;
-    this.#own = invariants === undefined ? [] : Object.entries(invariantsOfModule(invariants, exported));
+    this.#own = invariants === undefined ? [] : Object.entries(invariantsOfModule(invariants, module?.['default']));
+    // Releases have ignored the other exports, and they may be helpers, so they can neither act nor be refused.
+    for (const [name, one] of Object.entries(module ?? {}))
+      if (name !== 'default' && typeof one === 'function' && !this.#own.some(([, own]) => own === one))
+        tally.notes.add(
+          `! the export '${name}' of ${invariants} is not checked; if it is an invariant, add it to 'export default'`,
+        );
     this.#named = new Set(manifestsOfStory(story).map(titleOfObject));
     const ownNames = this.#own.map(([name]) => name);
     const all = [...BUILT_IN, ...ownNames];

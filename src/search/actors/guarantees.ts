@@ -17,13 +17,16 @@ import type { StoryFacts } from './history.ts';
 import type { LaneKind } from './objects.ts';
 import { type ActorStory, neverBecomesReady } from './story.ts';
 
+/** Only whole nodes play a ReplicationController. */
+export type GuaranteedKind = LaneKind | 'ReplicationController';
+
 /** The store in one state, with what is known of its past. */
 export interface StoryView {
   readonly story: ActorStory;
   readonly facts: StoryFacts;
   /** True if nothing more happens without a fault or a step of the user. */
   readonly isQuiet: boolean;
-  all<T extends KubeObject>(kind: LaneKind): readonly T[];
+  all<T extends KubeObject>(kind: GuaranteedKind): readonly T[];
   /** The versions of this object that the user has asked for so far; undefined stands for a deletion. */
   asked<T extends KubeObject>(object: T): readonly (T | undefined)[];
   /** True if the object was at rest, with all its Pods, when the search began. */
@@ -32,13 +35,13 @@ export interface StoryView {
 
 interface Guarantee {
   readonly name: string;
-  readonly kind: LaneKind;
+  readonly kind: GuaranteedKind;
   check(object: KubeObject, view: StoryView): CheckAnswer;
 }
 
 const guarantee = <T extends KubeObject>(
   name: string,
-  kind: LaneKind,
+  kind: GuaranteedKind,
   check: (object: T, view: StoryView) => CheckAnswer,
 ): Guarantee => ({ name, kind, check: (object, view) => check(object as T, view) });
 
@@ -72,6 +75,7 @@ export const STORY_GUARANTEES: readonly Guarantee[] = [
   guarantee('endpoints', 'Service', whenQuiet(checkEndpoints)),
   guarantee('converges', 'Deployment', whenQuiet(checkDeploymentAtRest)),
   guarantee('converges', 'ReplicaSet', whenQuiet(checkReplicaSetAtRest)),
+  guarantee('converges', 'ReplicationController', whenQuiet(checkReplicaSetAtRest)),
   guarantee('converges', 'StatefulSet', whenQuiet(checkStatefulSetAtRest)),
   guarantee('converges', 'Job', whenQuiet(checkJobAtRest)),
   guarantee('converges', 'Node', whenQuiet(checkNodeAtRest)),
@@ -254,8 +258,15 @@ function checkReplicaSetAtRest(set: ReplicaSet, view: StoryView): CheckAnswer {
   const { replicas = 0, readyReplicas = 0 } = set.status ?? {};
   if (live.length !== replicasOf(set)) return broken(`has ${countPods(live.length)}, and wants ${replicasOf(set)}`);
   const ready = live.filter(isServingPod).length;
-  if (replicas === live.length && readyReplicas === ready) return HOLDS;
-  return broken(`reports ${readyReplicas} of ${replicas} ready, and has ${ready} of ${live.length}`);
+  if (replicas !== live.length || readyReplicas !== ready)
+    return broken(`reports ${readyReplicas} of ${replicas} ready, and has ${ready} of ${live.length}`);
+  if (ready === live.length) return HOLDS;
+  // A Deployment knows whether its ReplicaSet may wait, as when it is paused.
+  if (controllerOf(set)?.kind === 'Deployment') return WAITS_FOR_POD;
+  const mayWait = (pod: Pod): boolean => isOnLostNode(pod, view) || neverBecomesReady(view.story, pod.spec);
+  return live.every((pod) => isServingPod(pod) || mayWait(pod))
+    ? WAITS_FOR_POD
+    : broken(`has ${countPods(ready, 'ready ')}, and wants ${live.length}`);
 }
 
 function statefulSetDifferenceOf(set: StatefulSet, view: StoryView): string | undefined {

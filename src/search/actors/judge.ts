@@ -2,7 +2,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { broken, HOLDS } from '#src/sim/check.ts';
 import { type StoryChecks, WAITS, WAKE_UPS } from './checks.ts';
-import { type StoryView, listNewlyRolledOut } from './guarantees.ts';
+import { type GuaranteedKind, type StoryView, listNewlyRolledOut } from './guarantees.ts';
 import { LANE_KINDS, type LaneKind, type ObjectPool, type ObjectSlot, remembered } from './objects.ts';
 import type { ActorsState, StateDraft } from './state.ts';
 import type { ActorStory } from './story.ts';
@@ -72,7 +72,8 @@ export class StoryJudge {
       story,
       facts,
       isQuiet,
-      all: <T>(kind: LaneKind) => lanes[LANE_KINDS.indexOf(kind)]!.store.versions.map(({ object }) => object as T),
+      all: <T>(kind: GuaranteedKind) =>
+        lanes[LANE_KINDS.indexOf(kind as LaneKind)]?.store.versions.map(({ object }) => object as T) ?? [],
       asked: <T extends KubeObject>(object: T) => (user.asked[facts.told]!.get(slotOf(object)) ?? [object]) as T[],
       isEstablished: (object) =>
         this.isEstablished &&

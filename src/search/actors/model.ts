@@ -41,8 +41,8 @@ import { controlledKindsOf, StoryUser } from './user.ts';
 export interface StoryModelOptions {
   /** Resolves when every promise that can settle has settled. */
   readonly settle: () => Promise<void>;
-  /** Returns the default export of a module that the story names. */
-  readonly loadModule?: (path: string) => Promise<unknown>;
+  /** Returns the exports of a module that the story names. */
+  readonly loadModule?: (path: string) => Promise<Record<string, unknown>>;
   readonly bug?: PlantedActorBug | undefined;
   /** Where the visited states are counted, if several models of one story count together. */
   readonly tally?: StoryTally;
@@ -104,7 +104,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
   static async create(story: ActorStory, options: StoryModelOptions): Promise<StoryModel> {
     const load = async (path: string | undefined) => (path === undefined ? undefined : options.loadModule?.(path));
     const model = new StoryModel(story, options, {
-      lifecycle: await load(story.lifecycle),
+      lifecycle: (await load(story.lifecycle))?.['default'],
       invariants: await load(story.invariants),
     });
     await model.#prepare();
@@ -114,7 +114,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
   private constructor(
     story: ActorStory,
     options: StoryModelOptions,
-    modules: { lifecycle: unknown; invariants: unknown },
+    modules: { lifecycle: unknown; invariants: Record<string, unknown> | undefined },
   ) {
     const { settle, bug, isReduced = true } = options;
     const pool = new ObjectPool();

@@ -25,6 +25,8 @@ export class StoryTally {
   /** The first violation of each accepted cause. */
   readonly accepted = new Map<string, GuaranteeViolation>();
   readonly models = new Set<string>();
+  /** Lines for the verdict about what the story has, and no run uses. */
+  readonly notes = new Set<string>();
   readonly #story: ActorStory;
   /** For each rule its total under the subject undefined, and its count for each subject. */
   readonly #counts = new Map<string, Map<string | undefined, CheckCount>>();

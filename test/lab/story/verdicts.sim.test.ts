@@ -113,3 +113,49 @@ test.serial('fewer faults than the file asks for, and a wait for a misspelt dele
     { message: /check its name/ },
   );
 });
+
+const UNPLACEABLE = {
+  metadata: { labels: { app: 'a' } },
+  spec: { nodeSelector: { absent: 'label' }, containers: [{ name: 'a', image: 'a' }] },
+};
+const workloadOf = (kind: string, template: object = UNPLACEABLE) =>
+  kind === 'ReplicationController'
+    ? { apiVersion: 'v1', kind, metadata: { name: 'a' }, spec: { selector: { app: 'a' }, template } }
+    : {
+        apiVersion: 'apps/v1',
+        kind,
+        metadata: { name: 'a' },
+        spec: { selector: { matchLabels: { app: 'a' } }, template },
+      };
+
+for (const [target, flags] of Object.entries(TARGETS)) {
+  const play = async (story: object) =>
+    (await lab('run', fileWith({ exhaustive: { lag: 0 }, ...story }), ...flags)).text;
+
+  // The search has no scheduler that could leave a Pod pending.
+  for (const kind of target === 'simulator' ? ['ReplicaSet', 'ReplicationController', 'Deployment', 'StatefulSet'] : [])
+    test.serial(`${target}: a ${kind} whose Pods never run does not converge`, async (t) => {
+      t.regex(await play({ story: [{ apply: workloadOf(kind) }] }), new RegExp(`^✘ .*converges: ${kind}/a `));
+    });
+
+  test.serial(`${target}: an export beside the invariants is named, and so is an image that nothing has`, async (t) => {
+    const invariants = fileWith(
+      'export const used = () => true, lonely = () => false;\nexport default { used };',
+      'mjs',
+    );
+    const text = await play({ setup: 'service.yaml', invariants, neverReady: ['typo:1'] });
+    t.regex(text, /^✔[^]*! line 1 has no effect: neverReady[^]*! the export 'lonely' of .* is not checked/);
+    t.notRegex(text, /'used'/);
+  });
+}
+
+for (const kind of ['ReplicaSet', 'Deployment', 'StatefulSet'])
+  test.serial(`the search claims that a ${kind} converges only if its Pods become ready`, async (t) => {
+    const template = { ...UNPLACEABLE, spec: { containers: UNPLACEABLE.spec.containers } };
+    const story = { story: [{ apply: workloadOf(kind, template) }], exhaustive: { lag: 0 }, require: ['converges'] };
+    t.like(await lab('run', fileWith(story)), { code: 0 });
+    t.regex(
+      (await lab('run', fileWith({ ...story, neverReady: ['a'] }))).text,
+      /not judged: .*'converges' never applied/,
+    );
+  });
