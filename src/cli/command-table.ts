@@ -528,6 +528,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     summary: 'run a whole cluster in virtual time from a seed',
     forms: async () => [{ names: '', flags: (await import('./sim/sim.ts')).SIM_FLAGS }],
     run: async (args) => (await import('./sim/sim.ts')).simCommand(args),
+    exitCodeOf: async (error) => (await import('#src/lab/verdict/mistakes.ts')).exitCodeOfLabError(error),
     isReadOnly: true,
   },
   lab: {

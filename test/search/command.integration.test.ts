@@ -32,10 +32,10 @@ test.serial(
     const found = await printed('--search', '--world', 'core', '--mutation', 'vote-for-shorter-log', '--json', file);
     t.is(found.code, 1);
     t.regex(found.text, /^ +\d+\. n\d gets from n\d a vote in term \d → leads in term \d/m);
-    t.regex(found.text, /^✘ Leader Completeness: .*\nagain: .* lab replay .*case\.json$/m);
+    t.regex(found.text, /^✘ sim --search: Leader Completeness: [^]*^ {2}again: .* lab replay .*case\.json$/m);
     const again = await printed('--replay', file);
     t.is(again.code, 1);
-    t.true(found.text.includes(again.text));
+    for (const line of again.text.split('\n')) t.true(found.text.includes(line.replace('✘ ', '')), line);
   },
 );
 
@@ -49,6 +49,7 @@ test.serial(
       /^core: [\d,]+ states in [\d.]+ s \([\d,]+ a second\), [\d,]+ situations in \d+ setups, \d+ of \d+ marked/,
     );
     t.regex(text, /^ {2}never reached: raft: /m);
+    t.regex(text, /^✔ sim --search: .* a sample of [\d,]+ states\n {2}checked: the guarantees of the world core/m);
   },
 );
 
@@ -56,7 +57,7 @@ test.serial('sim --search finds the bug in user-supplied rules', async (t) => {
   const rules = 'test/lab/rules/never-stands.ts';
   const { code, text } = await printed('--search', '--world', 'core', '--rules', rules);
   t.is(code, 1);
-  t.regex(text, /^✘ Liveness: /m);
+  t.regex(text, /^✘ sim --search: Liveness: /m);
 });
 
 test.serial('rules that turn completes off need no leader while only a short log reaches all members', async (t) => {
@@ -71,7 +72,7 @@ test.serial('`kontiki sim --search` finds the bug in a user-supplied consensus p
   writeFileSync(file, example.replace('matches[Math.floor(matches.length / 2)]', 'matches[0]'));
   const { code, text } = await printed('--search', '--core', file, '--seed', '3');
   t.is(code, 1);
-  t.regex(text, /^✘ (consensus|diverged|linearizability|rule)/m);
+  t.regex(text, /^✘ sim --search: (consensus|diverged|linearizability|rule)/m);
 });
 
 needs(`the commit ${LAST_RELEASE}`, hasCommit(LAST_RELEASE), { serial: true })(
@@ -144,7 +145,7 @@ test.serial('Ctrl-C during sim --search prints the totals so far and exits with 
   process.emit('SIGINT');
   const { code, text } = await searching;
   t.is(code, 130);
-  t.regex(text, /^replicas: [\d,]+ states in [^]*^interrupted; no guarantee was broken so far$/m);
+  t.regex(text, /^replicas: [\d,]+ states in [^]*^\? sim --search: not judged: it was interrupted$/m);
 });
 
 test('the watchdog exits the process and names the module when a call into it never returns', (t) => {
@@ -152,6 +153,6 @@ test('the watchdog exits the process and names the module when a call into it ne
   const path = join(folder, 'hangs.mts');
   writeFileSync(path, script);
   const { status, stderr } = spawnSync(process.execPath, [path], { encoding: 'utf8', timeout: 60_000 });
-  t.is(status, 1);
-  t.regex(stderr, /^✘ a call has not returned after 0.2 s .* endless loop in mine\.ts\n$/);
+  t.is(status, 2);
+  t.regex(stderr, /^\? mistake: a call has not returned after 0.2 s .* endless loop in mine\.ts\n$/);
 });

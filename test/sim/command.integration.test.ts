@@ -1,11 +1,15 @@
 /** Tests of the `kontiki sim` command line. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { simCommand } from '#src/cli/sim/sim.ts';
+import { findPlantedBugs } from '#src/cli/sim/mutants.ts';
+import { playToSimVerdict, type PrintLine } from '#src/cli/sim/sim-verdict.ts';
+import { SIM_FLAGS, simCommand } from '#src/cli/sim/sim.ts';
+import { readFlags } from '#src/cli/usage.ts';
 import { isLong } from './seeds.ts';
 
 /** Runs the command and returns its output lines and exit code. */
@@ -23,9 +27,13 @@ async function printed(args: string[]): Promise<{ code: number; lines: string[] 
 test.serial('kontiki sim prints one line per seed and exits with 0 when all pass', async (t) => {
   const { code, lines } = await printed(['--seed', '3', '--seeds', '2', '--profile', 'calm', '--writes', '20']);
   t.is(code, 0);
-  t.is(lines.length, 5);
+  t.is(lines.length, 6);
   t.regex(lines[0] ?? '', /^✔ seed 3 calm: 2\d writes acknowledged/);
   t.is(lines[2], '2 of 2 seeds passed');
+  t.regex(
+    lines[5]!,
+    /^✔ sim: no check is broken in 2 seeds\n {2}checked: [^]*no lost write \(\d+ writes\)[^]*models.* disk/,
+  );
 });
 
 test.serial('kontiki sim prints a failure with the command that reproduces it, and exits with 1', async (t) => {
@@ -34,6 +42,7 @@ test.serial('kontiki sim prints a failure with the command that reproduces it, a
   ]);
   t.is(code, 1);
   const told = lines.join('\n');
+  t.regex(told, /^✘ sim: seed 5: watch: .*\n {2}cause: "watch"/m);
   t.regex(told, /watch: watcher\d watched from \d+ through \d+ and never got/);
   t.regex(
     told,
@@ -71,10 +80,50 @@ test.serial('kontiki sim rejects an invalid flag and names it', async (t) => {
   await t.throwsAsync(simCommand(['--story']), { message: /--story needs --tier federation/ });
 });
 
-test.serial('kontiki sim --json prints the totals on one line', async (t) => {
-  const { lines } = await printed(['--seed', '3', '--profile', 'calm', '--writes', '20', '--json', '-']);
-  t.like(JSON.parse(lines[0] ?? ''), { seeds: 1, failed: 0, violations: {}, counts: { leaderChanges: 0, unknown: 0 } });
+test.serial('kontiki sim writes the verdict beside its totals, and as a JUnit report', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kt-sim-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const json = join(directory, 'json');
+  const junit = join(directory, 'junit');
+  const seed = ['--seed', '3', '--profile', 'calm', '--writes', '20'];
+  await printed([...seed, '--json', json]);
+  const totals = { seeds: 1, failed: 0, violations: {}, counts: { leaderChanges: 0, unknown: 0 } };
+  t.like(JSON.parse(readFileSync(json, 'utf8')), { ...totals, outcome: 'passed' });
+  t.like(await printed([...seed, '--coverage', '--junit', junit]), { code: 1 });
+  t.regex(readFileSync(junit, 'utf8'), /<failure message="never reached: /);
 });
+
+test.serial('a seed of the federation names what it has checked', async (t) => {
+  const { code, lines } = await printed(['--tier', 'federation', '--profile', 'calm', '--nodes', '1']);
+  t.is(code, 0);
+  t.regex(lines.at(-1)!, /checked: [^]*no needless loss of replicas[^]*models.* disk/);
+});
+
+test.serial(
+  'planted bugs that the time did not suffice for are not judged, with the documented exit code',
+  async (t) => {
+    const hunt = (print: PrintLine) => findPlantedBugs({ minutes: 0, seed: 1, only: ['no-dedup'], print });
+    const { mock: log } = mock.method(console, 'log', () => undefined);
+    t.teardown(() => log.restore());
+    t.is(await playToSimVerdict(readFlags(['--mutants'], SIM_FLAGS), hunt), 1);
+    t.regex(String(log.calls.at(-1)!.arguments[0]), /^\? sim --mutants: not judged: 0 of 1 mutants found/);
+  },
+);
+
+test.serial(
+  'a seed that Kontiki itself cannot play is not judged, and a core that does not load is a mistake',
+  async (t) => {
+    const fail = (): never => {
+      throw new Error('an accident');
+    };
+    mock.method(process, 'on', fail, { times: 1 });
+    const { code, lines } = await printed(['--tier', 'consensus', '--seed', '3']);
+    t.is(code, 3);
+    t.regex(lines.at(-1)!, /^\? sim: not judged: seed \d+ could not be played: Error: an accident/);
+    const main = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
+    t.is(spawnSync(process.execPath, [main, 'sim', '--tier', 'consensus', '--core', './absent.ts']).status, 2);
+  },
+);
 
 test.serial(
   'kontiki sim rejects an unwritable output file or an invalid case file before running any seed',

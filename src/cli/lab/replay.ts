@@ -3,9 +3,10 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { enumValidator, objectValidator, stringValidator } from '#src/base/validators.ts';
 import { tellCounterexample } from '#src/lab/exhaustive/exhaustive.ts';
+import { modelOfWorld } from '#src/lab/exhaustive/search-evidence.ts';
 import { storyForNodes } from '#src/lab/story/other-target.ts';
 import type { SavedStoryRun } from '#src/lab/story/seeds.ts';
-import { decideVerdict, type LabEvidence, type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
+import { decideVerdict, type LabEvidence, type LabVerdict } from '#src/lab/verdict/verdict.ts';
 import { ACTORS_SIM_CASE_SCHEMA } from '#src/search/actors/saved-case.ts';
 import type { ActorStep } from '#src/search/actors/steps.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
@@ -83,11 +84,11 @@ async function replaySearchCase(path: string, flags: ParsedFlags, rule: string |
       checks: checks ?? [
         { name: `the guarantees of the world ${saved.world}`, unit: 'state', applied: steps.length + 1 },
       ],
-      models: [...(tally?.models ?? ['the same as in its search'])],
+      models: [...(tally?.models ?? [modelOfWorld(saved.world)])],
     };
   };
   const modules = userModulesOf(saved.code, saved.world === 'actors' ? [saved.setup as ActorStory] : []);
-  return runWithWatchdog(modules, replay, { exitCode: OUTCOME_EXIT_CODES.mistake });
+  return runWithWatchdog(modules, replay);
 }
 
 async function replayConsensusCase(path: string): Promise<ReplayEvidence> {

@@ -4,7 +4,7 @@ import { STORY_TARGETS, type StoryTarget } from '#src/lab/story/engines.ts';
 import { readStories } from '#src/lab/story/read.ts';
 import { decideStoryVerdict, type StoryOutcome } from '#src/lab/story/verdict.ts';
 import { verdictOfError } from '#src/lab/verdict/mistakes.ts';
-import { type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
+import type { LabVerdict } from '#src/lab/verdict/verdict.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
 import { graphProgress, usedCpuSeconds, userModulesOf } from '../sim/search.ts';
 import { runWithWatchdog } from '../sim/watchdog.ts';
@@ -68,9 +68,7 @@ export function createStoryRunner({ target, flags, signal }: StoryRunRequest) {
   return async (story: ActorStory, doubts: readonly string[] = []): Promise<LabVerdict> => {
     const startedMs = performance.now();
     try {
-      const outcome = await runWithWatchdog(userModulesOf({}, [story]), () => play(story), {
-        exitCode: OUTCOME_EXIT_CODES.mistake,
-      });
+      const outcome = await runWithWatchdog(userModulesOf({}, [story]), () => play(story));
       return decideStoryVerdict(
         story,
         { ...outcome, doubts: [...(outcome.doubts ?? []), ...doubts] },

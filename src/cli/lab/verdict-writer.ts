@@ -16,9 +16,11 @@ export const VERDICT_FLAGS = {
   quiet: { type: 'boolean', meaning: 'do not show progress' },
 } as const;
 
-interface ExperimentReport extends VerdictPage {
+export interface ExperimentReport extends VerdictPage {
   /** Returns the engine's own fields of the JSON. */
   json?: () => object;
+  /** What `--json` gets in place of the verdicts: a case or a table, whose form programs rely on. With null it gets no file. */
+  saved?: object | null;
   /** The texts of the engine's own output flags. */
   texts?: Readonly<Record<string, () => string>>;
 }
@@ -58,9 +60,11 @@ export class VerdictWriter {
   /** Returns false if a file could not be written. */
   writeFiles(report: ExperimentReport): Promise<boolean> {
     const verdicts = this.#verdicts;
-    return writeCommandOutputs(this.#outputs, {
+    const { name, saved } = report;
+    const outputs = this.#outputs.filter(({ flag }) => flag !== 'json' || saved !== null);
+    return writeCommandOutputs(outputs, {
       ...report.texts,
-      json: () => `${JSON.stringify({ name: report.name, outcome: this.#outcome(), verdicts, ...report.json?.() })}\n`,
+      json: () => `${JSON.stringify(saved ?? { name, outcome: this.#outcome(), verdicts, ...report.json?.() })}\n`,
       junit: () => formatVerdictsAsJunit(verdicts),
       html: () => renderVerdictPage(verdicts, report),
     });
@@ -71,13 +75,16 @@ export class VerdictWriter {
   }
 }
 
-/** Returns the command that repeats this run without writing its reports, and the text of its file. */
-export function reportOfRun(path: string, { given = [] }: ParsedFlags): Pick<VerdictPage, 'again' | 'source'> {
-  const words = given.flatMap(({ name, value }) =>
+/** Returns the flags that repeat a run without writing its reports. */
+export const wordsOfRun = ({ given = [] }: ParsedFlags): string[] =>
+  given.flatMap(({ name, value }) =>
     name in VERDICT_FLAGS ? [] : [`--${name}`, ...(value === undefined ? [] : [value])],
   );
+
+/** Returns the command that repeats this run, and the text of its file. */
+export function reportOfRun(path: string, flags: ParsedFlags): Pick<VerdictPage, 'again' | 'source'> {
   return {
-    again: `${KONTIKI_INVOCATION} lab run ${[path, ...words].map(quoteShellWord).join(' ')}`,
+    again: `${KONTIKI_INVOCATION} lab run ${[path, ...wordsOfRun(flags)].map(quoteShellWord).join(' ')}`,
     source: readTextFile(path),
   };
 }

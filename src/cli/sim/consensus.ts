@@ -11,11 +11,14 @@ import {
 import { withCanonicalFaultNames } from '#src/sim/consensus/faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
+import { SeedEvidence } from '#src/lab/simulated/seed-evidence.ts';
 import { shrinkConsensusCase } from '#src/sim/consensus/shrink.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { loadConsensusCore } from './cores.ts';
 import { createSimHost } from './event-loop.ts';
-import { UsageError } from '../usage.ts';
+import { resolveOutputFlags } from '../output-flags.ts';
+import { type ParsedFlags, UsageError } from '../usage.ts';
+import type { PrintLine, SimResult } from './sim-verdict.ts';
 import type { SimOptions } from './options.ts';
 import type { SimSeedOutcome } from './totals.ts';
 
@@ -32,62 +35,65 @@ export async function runConsensusSimulation(seed: number, wanted: SimOptions): 
     faults: result.faultsByKind,
     marks: result.marks,
     violations: result.violations,
+    applied: result.applied,
+    models: result.models,
+    again: repeatCommand(seed, wanted),
     traceHash: result.traceHash,
     lines: linesOf(result, tookMs, [
-      `again: ${KONTIKI_INVOCATION} sim --seed ${seed} ${optionsOf(wanted)}`,
+      `again: ${repeatCommand(seed, wanted)}`,
       `shrink: ${KONTIKI_INVOCATION} sim --shrink --seed ${seed} ${optionsOf(wanted)} --json seed-${seed}.json`,
     ]),
   };
 }
 
-/** Replays a recorded consensus test case from a file. */
-export async function replayConsensusCaseFile(path: string, write: (value: unknown) => Promise<void>): Promise<number> {
+/** `sim --faults`, which keeps its own output and exit codes beside `lab replay`. */
+export async function replayConsensusCaseFile(path: string, flags: ParsedFlags): Promise<number> {
+  const [out] = await resolveOutputFlags(flags, ['json']);
   const startedMs = performance.now();
   const result = await runConsensusCase(await readConsensusCaseFile(path));
   console.log(
     linesOf(result, performance.now() - startedMs, [`again: ${KONTIKI_INVOCATION} lab replay ${path}`]).join('\n'),
   );
-  await write(result);
+  await out?.write(`${JSON.stringify(result)}\n`);
   return result.violations.length > 0 ? 1 : 0;
 }
 
-/**
- * Finds the first of these seeds that fails, and shrinks it to the smallest failing test case. The exit code is 1 if a
- * seed fails.
- */
+/** Finds the first of these seeds that fails, and shrinks it to the smallest failing test case. */
 export async function shrinkFirstFailingSeed(
   { first, count }: { first: number; count: number },
   wanted: SimOptions,
-  write: (value: unknown) => Promise<void>,
-): Promise<number> {
-  let seed = first;
-  let failed = await runConsensusCase(caseOf(seed, wanted));
-  while (failed.violations.length === 0 && seed + 1 < first + count)
-    failed = await runConsensusCase(caseOf((seed += 1), wanted));
-  if (failed.violations.length === 0) {
-    const which = count === 1 ? `seed ${first} passes` : `seeds ${first} to ${seed} pass`;
-    console.log(`${which} with ${optionsOf(wanted)}; there is nothing to shrink`);
-    console.log('a failed run prints a line that starts with shrink: and has all its flags');
-    return 0;
+  print: PrintLine,
+): Promise<SimResult> {
+  const evidence = new SeedEvidence();
+  for (let seed = first; seed < first + count; seed += 1) {
+    const result = await runConsensusCase(caseOf(seed, wanted));
+    evidence.add(seed, result, repeatCommand(seed, wanted));
+    if (result.violations.length > 0) return { evidence: evidence.sum(), saved: await shrinkAndPrint(result, print) };
   }
-  console.log(`seed ${seed}: ${failed.violations[0]?.kind}`);
+  const which = count === 1 ? `seed ${first} passes` : `seeds ${first} to ${first + count - 1} pass`;
+  print(`${which} with ${optionsOf(wanted)}; there is nothing to shrink`);
+  print('a failed run prints a line that starts with shrink: and has all its flags');
+  return { evidence: evidence.sum(), saved: null };
+}
+
+/** Returns the case to save. */
+async function shrinkAndPrint(failed: ConsensusSimResult, print: PrintLine): Promise<object> {
+  print(`seed ${failed.seed}: ${failed.violations[0]?.kind}`);
   const found = await shrinkConsensusCase({
     failed,
     run: runConsensusCase,
     runsMax: shrinkRunsMax,
     note: ({ runs, faults, clients, voters }) =>
-      console.log(`  run ${runs}: ${faults} faults, ${clients} clients, ${voters} voters`),
+      print(`  run ${runs}: ${faults} faults, ${clients} clients, ${voters} voters`),
   });
   if (!found) {
-    console.log(`seed ${seed} fails, but its recorded faults alone do not reproduce the failure`);
-    await write({ violations: failed.violations, case: failed.played });
-    return 1;
+    print(`seed ${failed.seed} fails, but its recorded faults alone do not reproduce the failure`);
+    return { violations: failed.violations, case: failed.played };
   }
-  console.log(`${found.kind}: ${found.message}`);
+  print(`${found.kind}: ${found.message}`);
   for (const { atMs, kind, nodes, lastsMs, amount } of found.played.faults ?? [])
-    console.log(`  ${atMs.toFixed(0)} ms: ${kind} ${nodes.join(', ')} for ${lastsMs} ms (${amount})`);
-  await write({ kind: found.kind, message: found.message, case: found.played });
-  return 1;
+    print(`  ${atMs.toFixed(0)} ms: ${kind} ${nodes.join(', ')} for ${lastsMs} ms (${amount})`);
+  return { kind: found.kind, message: found.message, case: found.played };
 }
 
 export async function runConsensusCase(run: ConsensusSimCase): Promise<ConsensusSimResult> {
@@ -159,6 +165,9 @@ export function parseConsensusCase(read: unknown, name: string): ConsensusSimCas
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
 const eventsOf = ({ counts }: ConsensusSimResult): number => counts.messages + counts.timers + counts.disk;
+
+const repeatCommand = (seed: number, wanted: SimOptions): string =>
+  `${KONTIKI_INVOCATION} sim --seed ${seed} ${optionsOf(wanted)}`;
 
 function optionsOf({ profile, nodes, mutation, core }: SimOptions): string {
   return [

@@ -137,6 +137,9 @@ export async function runFullNodeSimulation(seed: number, wanted: SimOptions): P
     faults: faultsByKind,
     marks,
     violations,
+    applied: result.applied,
+    models: result.models,
+    again: replayCommand(seed, wanted),
     traceHash,
     lines,
   };

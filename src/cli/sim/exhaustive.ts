@@ -1,5 +1,6 @@
 /** `kontiki sim --search --exhaustive --safeguards`: which guarantee needs which safeguard. */
 import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';
+import type { SimEvidence } from '#src/lab/simulated/seed-evidence.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
 import { type SimExhaustiveOptions, searchSimGraph, type SimWorldSearchStats } from '#src/search/search.ts';
 import type { SearchableSimWorld } from '#src/search/world.ts';
@@ -63,4 +64,24 @@ export function formatSafeguardTable(rows: readonly SafeguardRow[]): string[] {
     ),
     '✔ holds in all states   ✘ breaks after so many steps   ? not all states were visited',
   ];
+}
+
+/** Only the column with all safeguards is judged. The others are meant to break. */
+export function evidenceOfSafeguards(rows: readonly SafeguardRow[], models: readonly string[]): SimEvidence {
+  const cases = rows.map(({ story, guarantee, cells: { all } }) => ({
+    name: `${guarantee} in ${story}`,
+    finding:
+      typeof all === 'number'
+        ? { cause: guarantee, message: `${guarantee} breaks in ${story} with all safeguards, after ${all} steps` }
+        : undefined,
+    skipped: all === 'unknown' ? `not all states of ${story} were visited` : undefined,
+  }));
+  return {
+    summary: 'with all safeguards, no guarantee is broken',
+    checks: [{ name: 'a guarantee of a story', unit: 'row', applied: cases.filter(({ skipped }) => !skipped).length }],
+    models,
+    findings: cases.flatMap(({ finding }) => finding ?? []),
+    doubts: cases.flatMap(({ skipped }) => skipped ?? []),
+    cases,
+  };
 }

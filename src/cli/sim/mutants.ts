@@ -1,8 +1,11 @@
 /** `kontiki sim --mutants`: plants each known bug in turn and measures how long the simulator needs to find it. */
 import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
+import { evidenceOfMutants } from '#src/lab/simulated/seed-evidence.ts';
+import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import { randomConsensusSimCase } from '#src/sim/consensus/run.ts';
 import type { FaultProfile } from '#src/sim/faults.ts';
 import { runConsensusCase } from './consensus.ts';
+import type { PrintLine, SimResult } from './sim-verdict.ts';
 
 interface MutantFound {
   mutation: ReplicaPlantedBug;
@@ -20,16 +23,18 @@ const messageLength = 90;
 /** The length of each run. Runs are short, so that many different settings are tried. */
 const huntMs = 6000;
 
-/** Searches for every planted bug. Returns exit code 1 if one is not found in the available time. */
+/** Searches for every planted bug. */
 export async function findPlantedBugs(options: {
   /** The real-time budget for all planted bugs together. */
   minutes: number;
   seed: number;
   only?: readonly ReplicaPlantedBug[];
-  write: (value: unknown) => Promise<void>;
-}): Promise<number> {
-  const { minutes, seed, write, only = REPLICA_PLANTED_BUGS } = options;
+  print: PrintLine;
+}): Promise<SimResult> {
+  const { minutes, seed, print, only = REPLICA_PLANTED_BUGS } = options;
   const table: MutantFound[] = [];
+  const unplanted: LabFinding[] = [];
+  const models = new Set<string>();
   const endMs = performance.now() + minutes * 60_000;
   // Give each planted bug a short time slice in turn, so that a bug that is hard to find does not use up the time for
   // the other bugs.
@@ -41,9 +46,10 @@ export async function findPlantedBugs(options: {
       let found: MutantFound | undefined;
       while (found === undefined && cpuMs() - startedMs < shareMs && performance.now() < endMs) {
         const profile: FaultProfile = spent.at % 3 === 0 ? 'flaky' : 'hostile';
-        const { violations } = await runConsensusCase(
+        const { violations, models: own } = await runConsensusCase(
           randomConsensusSimCase({ seed: spent.at, profile, safetyMs: huntMs, mutations: [mutation] }),
         );
+        for (const name of own) models.add(name);
         spent.at += 1;
         const [first] = violations;
         if (first === undefined) continue;
@@ -52,9 +58,11 @@ export async function findPlantedBugs(options: {
           randomConsensusSimCase({ seed: spent.at - 1, profile, safetyMs: huntMs }),
         );
         if (baseline[0] !== undefined) {
-          console.log(
-            `seed ${spent.at - 1} ${profile} fails without a mutation: ${baseline[0].kind}: ${baseline[0].message}`,
-          );
+          const { kind, message } = baseline[0];
+          unplanted.push({
+            cause: kind,
+            message: `seed ${spent.at - 1} ${profile} fails without a mutation: ${kind}: ${message}`,
+          });
           continue;
         }
         const violation = `${first.kind}: ${first.message.split('\n')[0]?.slice(0, messageLength)}`;
@@ -66,7 +74,7 @@ export async function findPlantedBugs(options: {
       if (found === undefined) continue;
       waiting.delete(mutation);
       table.push(found);
-      console.log(rowOf(found));
+      print(rowOf(found));
     }
   }
   for (const [mutation, { at, seconds }] of waiting) {
@@ -80,11 +88,10 @@ export async function findPlantedBugs(options: {
       violation: '',
     };
     table.push(missed);
-    console.log(rowOf(missed));
+    print(rowOf(missed));
   }
-  console.log(`${table.length - waiting.size} of ${table.length} mutants found`);
-  await write(table);
-  return waiting.size > 0 ? 1 : 0;
+  const evidence = evidenceOfMutants(table, { unplanted, models: [...models] });
+  return { evidence, saved: table, exitsAsFailed: waiting.size > 0 };
 }
 
 /** Processor time of this process, so that the result does not depend on how busy the machine is. */

@@ -6,13 +6,12 @@
 import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { adviseOnCutSearch, listChartCoverage } from '#src/lab/exhaustive/exhaustive.ts';
-import { decideStoryVerdict } from '#src/lab/story/verdict.ts';
+import { tellCounterexample } from '#src/lab/exhaustive/exhaustive.ts';
+import { describeChartCoverage, evidenceOfSearch, modelOfWorld } from '#src/lab/exhaustive/search-evidence.ts';
+import { evidenceOfMutants, findingsOfMissedMarks } from '#src/lab/simulated/seed-evidence.ts';
 import { isExperimentMistake } from '#src/lab/verdict/mistakes.ts';
-import { formatCheckCounts, formatModels, formatVerdict, wrapList } from '#src/lab/verdict/text.ts';
-import { type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
+import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
-import type { ActorsSimWorld } from '#src/search/actors/world.ts';
 import { describeSimCase, shrinkSimCounterexample } from '#src/search/finding.ts';
 import {
   searchSimWorldsByCoverage,
@@ -21,8 +20,6 @@ import {
   type SimWorldSearchStats,
 } from '#src/search/search.ts';
 import type { SearchableSimWorld, SimCounterexample } from '#src/search/world.ts';
-import { sumCheckCounts } from '#src/sim/check.ts';
-import { resolveOutputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import {
   readChoiceFlag,
@@ -34,8 +31,9 @@ import {
 } from '../usage.ts';
 import { readActorStories } from './actor-stories.ts';
 import { BUILT_IN_CONSENSUS_CORE_NAME, parseConsensusCoreChoice } from './cores.ts';
-import { compareSafeguards, formatSafeguardTable } from './exhaustive.ts';
+import { compareSafeguards, evidenceOfSafeguards, formatSafeguardTable } from './exhaustive.ts';
 import { readSavedSimulationCase } from './saved-case.ts';
+import { playToSimVerdict, type PrintLine, type SimResult } from './sim-verdict.ts';
 import { runWithWatchdog, sendWatchdogHeartbeat } from './watchdog.ts';
 import {
   loadActorsSimWorld,
@@ -84,8 +82,6 @@ const INTERRUPTED = 130;
 const PROGRESS_SECONDS = 60;
 const GRAPH_PROGRESS_SECONDS = 10;
 
-type Write = (value: unknown) => Promise<void>;
-
 /**
  * Returns this process's CPU time in seconds. The simulator's search is budgeted in CPU time, so that a busy machine
  * searches as much as an idle machine.
@@ -100,10 +96,7 @@ export function usedCpuSeconds(): number {
 export const hasSimSearchFlags = ({ values }: ParsedFlags): boolean =>
   Object.keys(SIM_SEARCH_FLAGS).some((name) => values[name] !== undefined);
 
-/**
- * Runs `kontiki sim --search`. The exit code is 1 if a guarantee is violated or, with `--mutants`, if a planted bug is
- * not found.
- */
+/** Runs `kontiki sim --search`, and returns the exit code of its verdict. */
 export async function simSearchCommand(flags: ParsedFlags): Promise<number> {
   refuseMixtures(flags);
   const code = codeOf(flags);
@@ -132,96 +125,96 @@ export const userModulesOf = ({ rules, core }: CodeUnderTest, stories: readonly 
   );
 
 async function searchWorlds(flags: ParsedFlags, code: CodeUnderTest, stories?: readonly ActorStory[]): Promise<number> {
-  const { values } = flags;
   const seed = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const minutes = readIntegerFlag(flags, 'minutes', 1, { min: 1, max: 24 * 60 });
   const seconds = readIntegerFlag(flags, 'seconds', 60 * minutes, { min: 1, max: 24 * 3600 });
   const names = worldsOf(flags, code);
-  const [out] = await resolveOutputFlags(flags, ['json']);
-  const write: Write = async (value) => out?.write(`${JSON.stringify(value)}\n`);
-  const print = out?.isStdout === true ? (): void => undefined : console.log;
-  if (values['mutants'] === true) return huntMutants(names, { seed, seconds, print, write });
+  if (flags.values['mutants'] === true)
+    return playToSimVerdict(flags, (print) => huntMutants(names, { seed, seconds, print }));
   const worlds = stories === undefined ? await loaded(names, code) : [loadActorsSimWorld(code, stories)];
-  const isExhaustive = values['exhaustive'] === true;
-  if (isExhaustive && worlds.every(({ small, graph }) => small === undefined && graph === undefined))
+  if (
+    flags.values['exhaustive'] === true &&
+    worlds.every(({ small, graph }) => small === undefined && graph === undefined)
+  )
     throw new UsageError(
       `--exhaustive needs a world with small bounds, and ${names.join(', ')} has none; leave it out`,
     );
-  const printProgress = values['quiet'] === true ? undefined : print;
-  const limits = { seconds, usedSeconds: usedCpuSeconds, during: graphProgress(printProgress) };
-  if (values['safeguards'] === true) {
-    const onSearched = (one: SimWorldSearchStats): void => printProgress?.(lineOf(one));
-    const { rows, isInterrupted } = await untilInterrupt(async (signal) => ({
-      rows: await compareSafeguards(worlds[0]!, { ...limits, signal, onSearched }),
-    }));
-    print(formatSafeguardTable(rows).join('\n'));
-    await write(rows);
-    return isInterrupted ? INTERRUPTED : rows.every(({ cells }) => cells['all'] === 'holds') ? 0 : 1;
-  }
-  const { searched, finding, isShortest, isInterrupted } = await untilInterrupt((signal) =>
-    isExhaustive
-      ? searchSimWorldsExhaustively(worlds, { ...limits, signal, onSearched: (one) => print(lineOf(one)) })
-      : searchSimWorldsByCoverage(worlds, { ...limits, seed, signal, between: progress(printProgress) }),
-  );
-  if (!isExhaustive) for (const one of searched) print(lineOf(one));
-  const missed = isExhaustive ? [] : marksMissed(searched);
-  if (finding !== undefined) {
-    const world = worlds.find(({ name }) => name === finding.world)!;
-    await write({ code, ...(await shrinkAndPrint(world, finding, { seconds, print, isShortest })) });
-    print(
-      out === undefined
-        ? 'to save the case, add --json FILE'
-        : `again: ${KONTIKI_INVOCATION} lab replay ${quoteShellWord(readTextFlag(flags, 'json', ''))}`,
-    );
-    return 1;
-  }
-  for (const mark of missed) print(`  never reached: ${mark}`);
-  const ofStories = judgeSearchedStories(worlds, { isExhaustive, stories });
-  if (values['quiet'] !== true) for (const line of describeCoverage(searched, ofStories)) print(line);
-  const cut = searched.find(({ bounds }) => bounds?.isComplete === false);
-  const unjudged = ofStories.find(({ outcome }) => outcome !== 'passed');
-  if (isInterrupted) print('interrupted; no guarantee was broken so far');
-  else if (cut !== undefined) print(`✘ not all states were visited; ${adviseOnCutSearch(cut)}`);
-  else print(unjudged === undefined ? '✔ no guarantee was broken' : formatVerdict(unjudged)[0]!);
-  await write({ seed, worlds: searched.map(figuresOf), marksMissed: missed });
-  if (isInterrupted) return INTERRUPTED;
-  if (cut !== undefined || (values['coverage'] === true && missed.length > 0)) return 1;
-  return OUTCOME_EXIT_CODES[unjudged?.outcome ?? 'passed'];
-}
-
-/** Returns a verdict for each written story that was searched without a finding. Drawn stories get none. */
-function judgeSearchedStories(
-  worlds: readonly (SearchableSimWorld | ActorsSimWorld)[],
-  { isExhaustive, stories }: { isExhaustive: boolean; stories: readonly ActorStory[] | undefined },
-): LabVerdict[] {
-  const tallies = worlds.flatMap((world) =>
-    'tallies' in world && (isExhaustive || stories) ? [...world.tallies] : [],
-  );
-  return tallies.map(([story, tally]) => decideStoryVerdict(story, { tally, extent: 'the search' }, 0));
-}
-
-const describeCoverage = (searched: readonly SimWorldSearchStats[], verdicts: readonly LabVerdict[]): string[] => [
-  ...wrapList(
-    'accepted:',
-    verdicts.flatMap(({ findings }) => findings.map(({ cause }) => cause)),
-  ),
-  ...formatCheckCounts(sumCheckCounts(verdicts.flatMap(({ checks }) => checks))),
-  ...formatModels([...new Set(verdicts.flatMap(({ models }) => models))]),
-  ...listChartCoverage(searched).flatMap(({ kind, taken, all, never }) =>
-    wrapList(`transitions of ${kind}: ${taken} of ${all} taken; never:`, never.length === 0 ? ['none'] : never),
-  ),
-];
-
-/** Runs a search. The first Ctrl-C stops it as if its time were up; a second Ctrl-C exits the process. */
-async function untilInterrupt<T>(search: (signal: AbortSignal) => Promise<T>): Promise<T & { isInterrupted: boolean }> {
+  // The first Ctrl-C stops the search as if its time were up; a second one exits the process.
   const stop = new AbortController();
   const interrupt = (): void => stop.abort();
   process.once('SIGINT', interrupt);
-  try {
-    return { ...(await search(stop.signal)), isInterrupted: stop.signal.aborted };
-  } finally {
-    process.off('SIGINT', interrupt);
+  const play = flags.values['safeguards'] === true ? searchWithoutSafeguards : searchAndShrink;
+  const exitCode = await playToSimVerdict(flags, async (print) => {
+    const printProgress = flags.values['quiet'] === true ? undefined : print;
+    const limits = {
+      seed,
+      seconds,
+      usedSeconds: usedCpuSeconds,
+      during: graphProgress(printProgress),
+      signal: stop.signal,
+    };
+    const result = await play(worlds, { flags, code, limits, print, printProgress });
+    return stop.signal.aborted
+      ? { ...result, evidence: { ...result.evidence, doubts: ['it was interrupted'] } }
+      : result;
+  }).finally(() => process.off('SIGINT', interrupt));
+  return stop.signal.aborted ? INTERRUPTED : exitCode;
+}
+
+interface SearchRequest {
+  flags: ParsedFlags;
+  code: CodeUnderTest;
+  limits: SimExhaustiveOptions & { seed: number };
+  print: PrintLine;
+  printProgress: PrintLine | undefined;
+}
+
+async function searchWithoutSafeguards(
+  worlds: readonly SearchableSimWorld[],
+  request: SearchRequest,
+): Promise<SimResult> {
+  const { limits, print, printProgress } = request;
+  const searched: SimWorldSearchStats[] = [];
+  const onSearched = (one: SimWorldSearchStats): void => {
+    searched.push(one);
+    printProgress?.(lineOf(one));
+  };
+  const rows = await compareSafeguards(worlds[0]!, { ...limits, onSearched });
+  print(formatSafeguardTable(rows).join('\n'));
+  const evidence = evidenceOfSafeguards(rows, evidenceOfSearch(searched, true).models);
+  return { evidence, saved: rows, exitsAsFailed: rows.some(({ cells }) => cells['all'] === 'unknown') };
+}
+
+async function searchAndShrink(worlds: readonly SearchableSimWorld[], request: SearchRequest): Promise<SimResult> {
+  const { flags, code, limits, print, printProgress } = request;
+  const { exhaustive, file, json, coverage } = flags.values;
+  const isExhaustive = exhaustive === true;
+  const { searched, finding, isShortest } = await (isExhaustive
+    ? searchSimWorldsExhaustively(worlds, { ...limits, onSearched: (one) => print(lineOf(one)) })
+    : searchSimWorldsByCoverage(worlds, { ...limits, between: progress(printProgress) }));
+  if (!isExhaustive) for (const one of searched) print(lineOf(one));
+  const evidence = evidenceOfSearch(searched, isExhaustive || file !== undefined);
+  if (finding !== undefined) {
+    const world = worlds.find(({ name }) => name === finding.world)!;
+    print(`found after ${finding.steps.length} steps: ${finding.broken.message.split('\n')[0]}`);
+    const { saved, told } = await shrinkFinding(world, finding, { seconds: limits.seconds, isShortest });
+    const next =
+      typeof json === 'string'
+        ? { again: `${KONTIKI_INVOCATION} lab replay ${quoteShellWord(json)}` }
+        : { lines: [...(told.lines ?? []), 'to save the case, add --json FILE'] };
+    return { evidence: { ...evidence, findings: [{ ...told, ...next }] }, saved: { code, ...saved } };
   }
+  const missed = isExhaustive ? [] : marksMissed(searched);
+  for (const mark of missed) print(`  never reached: ${mark}`);
+  for (const line of describeChartCoverage(searched)) printProgress?.(line);
+  return {
+    evidence: {
+      ...evidence,
+      findings: coverage === true && !limits.signal?.aborted ? findingsOfMissedMarks(missed) : [],
+    },
+    json: () => ({ seed: limits.seed, worlds: searched.map(figuresOf), marksMissed: missed }),
+    exitsAsFailed: searched.some(({ bounds }) => bounds?.isComplete === false),
+  };
 }
 
 function refuseMixtures({ values }: ParsedFlags): void {
@@ -341,22 +334,22 @@ function marksMissed(searched: readonly SimWorldSearchStats[]): string[] {
   return [...new Set(searched.flatMap(({ world }) => world.marks))].filter((mark) => !reached.has(mark));
 }
 
-/** Shrinks and prints a failure that the simulator's search found. Returns the test case to save. */
-async function shrinkAndPrint(
+/** Shrinks a failure that the search has found. Returns the case to save, and its steps in words. */
+async function shrinkFinding(
   world: SearchableSimWorld,
   found: SimCounterexample,
-  { seconds, print, isShortest }: { seconds: number; print: (line: string) => void; isShortest: boolean | undefined },
-): Promise<SimCounterexample> {
-  print(`found after ${found.steps.length} steps: ${found.broken.message.split('\n')[0]}`);
+  { seconds, isShortest }: { seconds: number; isShortest: boolean | undefined },
+): Promise<{ saved: SimCounterexample; told: LabFinding }> {
   const endSeconds = usedCpuSeconds() + Math.min(SHRINK_SECONDS_MAX, Math.max(SHRINK_SECONDS_MIN, seconds));
   const smaller = await shrinkSimCounterexample(
     world,
     found,
     () => isShortest === true || usedCpuSeconds() > endSeconds,
   );
-  if (smaller === undefined) print('✘ the same steps do not break it again: the code under test is not deterministic');
-  else print((await describeSimCase(world, smaller)).lines.join('\n'));
-  return smaller ?? found;
+  if (smaller !== undefined) return { saved: smaller, told: await tellCounterexample(world, smaller) };
+  const { rule, message } = found.broken;
+  const lines = ['the same steps do not break it again: the code under test is not deterministic'];
+  return { saved: found, told: { cause: rule, message: `${rule}: ${message}`, lines } };
 }
 
 /** Reads a saved case. Flags replace parts of its code under test, so that a fix can be tried. Faults: UsageError. */
@@ -394,8 +387,8 @@ async function replayFile(path: string, flags: ParsedFlags): Promise<number> {
  */
 async function huntMutants(
   names: readonly string[],
-  { seed, seconds, print, write }: { seed: number; seconds: number; print: (line: string) => void; write: Write },
-): Promise<number> {
+  { seed, seconds, print }: { seed: number; seconds: number; print: PrintLine },
+): Promise<SimResult> {
   const search = async (worlds: SearchableSimWorld[], limit: number): Promise<SimCounterexample | undefined> => {
     const options = { seed, seconds: limit, usedSeconds: usedCpuSeconds, between: () => setImmediate() };
     // The mistakes of a world with a graph are all within reach of its small setups.
@@ -413,6 +406,8 @@ async function huntMutants(
     return other?.broken;
   };
   const table = [];
+  const unplanted: LabFinding[] = [];
+  const models: string[] = [];
   for (const mutation of mutationsOf(names)) {
     const able = simWorldsSupporting({ mutation }).filter((name) => names.includes(name));
     const worlds = await loaded(able, { mutation });
@@ -422,13 +417,12 @@ async function huntMutants(
     const plain = finding && (await failureWithoutBug(able, finding, took));
     const found = finding !== undefined && plain === undefined;
     const what = plain ? `fails without the mistake: ${plain.message}` : (finding?.broken.message ?? 'not found');
+    if (plain) unplanted.push({ cause: plain.rule, message: `the search for ${mutation} ${what}` });
+    models.push(...able.map(modelOfWorld));
     table.push({ mutation, found, seconds: took, world: finding?.world, violation: what });
     print(
       `${found ? '✔' : '✘'} ${mutation.padEnd(34)} ${took.toFixed(1).padStart(6)} s  ${(finding?.world ?? '').padEnd(10)} ${what.split('\n')[0]!.slice(0, 90)}`,
     );
   }
-  const foundCount = table.filter(({ found }) => found).length;
-  print(`${foundCount} of ${table.length} mutants found`);
-  await write(table);
-  return foundCount < table.length ? 1 : 0;
+  return { evidence: evidenceOfMutants(table, { unplanted, models }), saved: table };
 }

@@ -5,13 +5,16 @@
  * replays it.
  * Read next: event-loop.ts, consensus.ts; search.ts for `--search`.
  */
+import { errorMessageOf } from '#src/base/fault.ts';
 import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { readFederationCrds } from '#src/host/manifests.ts';
+import { findingsOfMissedMarks, SeedEvidence } from '#src/lab/simulated/seed-evidence.ts';
+import { isExperimentMistake } from '#src/lab/verdict/mistakes.ts';
 import { faultProfiles } from '#src/sim/faults.ts';
 import { isPlantedSiteBug, PLANTED_SITE_BUGS } from '#src/sim/sites/planted-bugs.ts';
 import { type MultiSiteSimResult, runMultiSiteSimulation } from '#src/sim/sites/run.ts';
 import { missedCoverageMarks } from '#src/sim/state-checks.ts';
-import { resolveOutputFlags } from '../output-flags.ts';
+import { VERDICT_FLAGS } from '../lab/verdict-writer.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { readChoiceFlag, readIntegerFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { replayConsensusCaseFile, runConsensusSimulation, shrinkFirstFailingSeed } from './consensus.ts';
@@ -20,7 +23,8 @@ import { runAsyncSimulation, runFullNodeSimulation } from './event-loop.ts';
 import { findPlantedBugs } from './mutants.ts';
 import { SIM_TIERS, type SimOptions } from './options.ts';
 import { hasSimSearchFlags, SIM_SEARCH_FLAGS, simSearchCommand } from './search.ts';
-import { addSeedToSimTotals, emptySimTotals, type SimSeedOutcome, printSimTotals, type SimTotals } from './totals.ts';
+import { playToSimVerdict, type PrintLine, type SimResult } from './sim-verdict.ts';
+import { addSeedToSimTotals, emptySimTotals, type SimSeedOutcome, printSimTotals } from './totals.ts';
 
 const mutations: readonly string[] = ['none', ...REPLICA_PLANTED_BUGS, ...Object.keys(PLANTED_SITE_BUGS)];
 
@@ -76,8 +80,10 @@ export const SIM_FLAGS = {
   json: {
     type: 'string',
     value: 'FILE',
-    meaning: 'write totals, or the case that was shrunk or found, to FILE (- for stdout)',
+    meaning: 'write the verdict and totals, or the case that was shrunk or found, to FILE (- for stdout)',
   },
+  junit: VERDICT_FLAGS.junit,
+  html: VERDICT_FLAGS.html,
   shrink: {
     type: 'boolean',
     meaning: 'shrink the first failing seed to a minimal case; --tier consensus only',
@@ -87,7 +93,7 @@ export const SIM_FLAGS = {
   ...SIM_SEARCH_FLAGS,
 } as const;
 
-/** Runs `kontiki sim`. The exit code is 1 if a run shows behaviour that a correct cluster never would. */
+/** Runs `kontiki sim`, and returns the exit code of its verdict. */
 export async function simCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, SIM_FLAGS);
   if (hasSimSearchFlags(flags)) return simSearchCommand(flags);
@@ -95,50 +101,51 @@ export async function simCommand(args: string[]): Promise<number> {
   const seed = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const minutes = readIntegerFlag(flags, 'minutes', 0, { min: 0, max: 24 * 60 });
   refuseMixtures(flags, wanted);
-  const [out] = await resolveOutputFlags(flags, ['json']);
-  const isStdout = out?.isStdout === true;
-  const write = async (value: unknown): Promise<void> => {
-    if (isStdout) console.log(JSON.stringify(value));
-    else await out?.write(`${JSON.stringify(value, undefined, 2)}\n`);
-  };
-  if (flags.values['mutants'] === true) return findPlantedBugs({ minutes: minutes || 10, seed, write });
-  if (typeof flags.values['faults'] === 'string') return replayConsensusCaseFile(flags.values['faults'], write);
-  if (flags.values['shrink'] === true) {
-    const count = readIntegerFlag(flags, 'seeds', 1, { min: 1, max: 2 ** 31 });
-    return shrinkFirstFailingSeed({ first: seed, count }, wanted, write);
-  }
-  const totals = await runSeeds(flags, { wanted, seed, minutes, silent: isStdout });
-  if (isStdout) await write(totals);
-  const missed = missedCoverageMarks(Object.keys(totals.marks));
-  if (flags.values['coverage'] === true) {
-    for (const [mark, times] of Object.entries(totals.marks).sort(([a], [b]) => (a < b ? -1 : 1)))
-      console.log(`  ${times} × ${mark}`);
-    for (const mark of missed) console.log(`  never: ${mark}`);
-  }
-  // The file is written last, so that a full disk does not prevent the printed result.
-  if (!isStdout) await write(totals);
-  return totals.failed > 0 || (flags.values['coverage'] === true && missed.length > 0) ? 1 : 0;
+  const { mutants, faults, shrink } = flags.values;
+  if (typeof faults === 'string') return replayConsensusCaseFile(faults, flags);
+  // If a time limit is given but no seed count, run as many seeds as the time allows.
+  const most = minutes > 0 && shrink !== true ? 2 ** 31 : 1;
+  const count = readIntegerFlag(flags, 'seeds', most, { min: 1, max: 2 ** 31 });
+  return playToSimVerdict(flags, (print) => {
+    if (mutants === true) return findPlantedBugs({ minutes: minutes || 10, seed, print });
+    if (shrink === true) return shrinkFirstFailingSeed({ first: seed, count }, wanted, print);
+    return runSeeds(flags, { wanted, seed, count, minutes, print });
+  });
 }
 
 async function runSeeds(
-  flags: ParsedFlags,
-  { wanted, seed, minutes, silent }: { wanted: SimOptions; seed: number; minutes: number; silent: boolean },
-): Promise<SimTotals> {
-  // If a time limit is given but no seed count, run as many seeds as the time allows.
-  const most = minutes > 0 ? 2 ** 31 : 1;
-  const count = readIntegerFlag(flags, 'seeds', most, { min: 1, max: 2 ** 31 });
+  { values }: ParsedFlags,
+  options: { wanted: SimOptions; seed: number; count: number; minutes: number; print: PrintLine },
+): Promise<SimResult> {
+  const { wanted, seed, count, minutes, print } = options;
   const startedMs = performance.now();
   const totals = emptySimTotals(wanted);
-  for (let at = seed; at < seed + count; at += 1) {
+  const evidence = new SeedEvidence();
+  for (let at = seed; at < seed + count && evidence.doubts.length === 0; at += 1) {
     if (minutes > 0 && performance.now() - startedMs > minutes * 60_000) break;
-    const outcome = await runOne(at, wanted);
-    addSeedToSimTotals(totals, at, outcome);
-    if (silent) continue;
-    if (outcome.failed || flags.values['quiet'] !== true) console.log(outcome.lines.join('\n'));
+    try {
+      const outcome = await runOne(at, wanted);
+      addSeedToSimTotals(totals, at, outcome);
+      evidence.add(at, outcome, outcome.again);
+      if (outcome.failed || values['quiet'] !== true) print(outcome.lines.join('\n'));
+    } catch (error) {
+      if (isExperimentMistake(error) || error instanceof UsageError) throw error;
+      // The findings of the earlier seeds still count, and reach the reports.
+      evidence.doubts.push(
+        `seed ${at} could not be played: ${(error instanceof Error && error.stack) || errorMessageOf(error)}`,
+      );
+    }
   }
   totals.tookMs = Math.round(performance.now() - startedMs);
-  if (!silent && totals.seeds > 1) printSimTotals(totals);
-  return totals;
+  if (totals.seeds > 1) printSimTotals(totals, print);
+  if (values['coverage'] === true && evidence.doubts.length === 0) {
+    const missed = missedCoverageMarks(Object.keys(totals.marks));
+    for (const [mark, times] of Object.entries(totals.marks).sort(([a], [b]) => (a < b ? -1 : 1)))
+      print(`  ${times} × ${mark}`);
+    for (const mark of missed) print(`  never: ${mark}`);
+    evidence.findings.push(...findingsOfMissedMarks(missed));
+  }
+  return { evidence: evidence.sum(), json: () => totals };
 }
 
 function runOne(seed: number, wanted: SimOptions): Promise<SimSeedOutcome> {
@@ -182,6 +189,9 @@ function refuseMixtures({ values }: ParsedFlags, { tier, nodes, mistake, story, 
     throw new UsageError('--shrink needs --tier consensus: only its faults are recorded as a list');
   const modes = ['mutants', 'faults', 'shrink'].filter((name) => values[name] !== undefined);
   if (modes.length > 1) throw new UsageError(`--${modes.join(' and --')} cannot be combined`);
+  const report = ['junit', 'html'].find((name) => name in values);
+  if (report !== undefined && 'faults' in values)
+    throw new UsageError(`--faults takes no --${report}; 'kontiki lab replay' does`);
   if (values['mutants'] === true && values['mutation'] !== undefined)
     throw new UsageError('--mutants plants every mutation in turn; for a single one give --mutation without it');
 }
@@ -203,6 +213,9 @@ async function runFederationSeed(seed: number, wanted: SimOptions): Promise<SimS
     faults: faultsByKind,
     marks: {},
     violations,
+    applied: result.applied,
+    models: result.models,
+    again: replayCommand(seed, wanted),
     traceHash,
     lines: linesOf(result, wanted, performance.now() - startedMs),
   };

@@ -1,16 +1,18 @@
 /** Adds up the results of many seeds and prints the totals. */
 import { fnvStep } from '#src/base/fnv1a.ts';
+import type { ExaminedSeed } from '#src/lab/simulated/seed-evidence.ts';
 import type { SimOptions } from './options.ts';
 
-export interface SimSeedOutcome {
+export interface SimSeedOutcome extends ExaminedSeed {
   failed: boolean;
   virtualMs: number;
   /** Counters by name. */
   counts: Record<string, number>;
   faults: Record<string, number>;
   marks: Record<string, number>;
-  violations: { kind: string; message: string }[];
   traceHash: string;
+  /** The command that repeats the seed. */
+  again: string;
   /** The lines that are printed for the seed. */
   lines: string[];
 }
@@ -64,7 +66,7 @@ export function addSeedToSimTotals(totals: SimTotals, seed: number, outcome: Sim
   totals.traceHash = (mixed >>> 0).toString(16).padStart(8, '0');
 }
 
-export function printSimTotals(totals: SimTotals): void {
+export function printSimTotals(totals: SimTotals, print: (line: string) => void): void {
   const { seeds, failed, failedSeeds, virtualMs, tookMs, counts, faults, violations } = totals;
   const seconds = tookMs / 1000;
   const many = (record: Record<string, number>): string =>
@@ -72,13 +74,13 @@ export function printSimTotals(totals: SimTotals): void {
       .sort((a, b) => b[1] - a[1])
       .map(([name, value]) => `${name} ${value.toLocaleString('en-US')}`)
       .join(', ');
-  console.log(`${seeds - failed} of ${seeds} seeds passed`);
+  print(`${seeds - failed} of ${seeds} seeds passed`);
   const events = counts['events'] ?? 0;
-  console.log(
+  print(
     `  ${(virtualMs / 1000).toFixed(0)} s of virtual time in ${seconds.toFixed(0)} s (${(virtualMs / Math.max(1, tookMs)).toFixed(1)} × real time), ` +
       `${Math.round(events / Math.max(0.001, seconds)).toLocaleString('en-US')} events a second, trace ${totals.traceHash}`,
   );
-  console.log(`  ${many(counts)}`);
-  if (Object.keys(faults).length > 0) console.log(`  faults: ${many(faults)}`);
-  if (failed > 0) console.log(`  violations: ${many(violations)}; seeds ${failedSeeds.join(', ')}`);
+  print(`  ${many(counts)}`);
+  if (Object.keys(faults).length > 0) print(`  faults: ${many(faults)}`);
+  if (failed > 0) print(`  violations: ${many(violations)}; seeds ${failedSeeds.join(', ')}`);
 }

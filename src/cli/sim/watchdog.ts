@@ -3,6 +3,7 @@
  * handlers, so a second thread (watchdog-thread.ts) has to detect it.
  */
 import { Worker } from 'node:worker_threads';
+import { OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
 
 /**
  * The CPU time without a heartbeat after which the main thread is considered hung. One step of the simulator's search
@@ -28,11 +29,11 @@ export const sendWatchdogHeartbeat = (): void => void Atomics.add(beats, 0, 1);
 export async function runWithWatchdog<T>(
   modules: readonly string[],
   work: () => Promise<T>,
-  { seconds = HUNG_SECONDS, exitCode = 1 } = {},
+  { seconds = HUNG_SECONDS } = {},
 ): Promise<T> {
   if (modules.length === 0) return work();
-  const message = `✘ a call has not returned after ${seconds} s of processor time; look for an endless loop in ${modules.join(' or ')}`;
-  const workerData: WatchdogThreadData = { beats, seconds, message, exitCode };
+  const message = `? mistake: a call has not returned after ${seconds} s of processor time; look for an endless loop in ${modules.join(' or ')}`;
+  const workerData: WatchdogThreadData = { beats, seconds, message, exitCode: OUTCOME_EXIT_CODES.mistake };
   const worker = new Worker(new URL('./watchdog-thread.ts', import.meta.url), { workerData, execArgv: [] });
   const timer = setInterval(sendWatchdogHeartbeat, BEAT_MS);
   try {

@@ -5,6 +5,7 @@
  * Read next: sites.ts (the clusters), rules.ts (what is checked after every event), planted-bugs.ts (what the checks
  * must find).
  */
+import type { RunCheckCounts } from '../run-checks.ts';
 import { FEDERATION_TIMES } from '#src/federation/settings.ts';
 import { usesShippedValues } from '../shipped.ts';
 import { FaultScheduler } from '../engine.ts';
@@ -63,6 +64,8 @@ export interface MultiSiteSimResult {
   leaderChanges: number;
   faultsByKind: Record<string, number>;
   violations: SimViolation[];
+  applied: RunCheckCounts;
+  models: string[];
   traceHash: string;
   /** The human-readable account of the run. */
   story: string[];
@@ -199,6 +202,8 @@ export class MultiSiteSimRun {
       leaderChanges: clusters.reduce((sum, { leaders }) => sum + leaders.size - 1, 0),
       faultsByKind: { ...this.#faults, ...(Object.fromEntries(leaderFaults) as Record<string, number>) },
       violations,
+      applied: this.#sites.applied,
+      models: [...new Set(clusters.flatMap(({ models }) => [...models]))],
       traceHash: this.#sites.trace.digest(),
       story: this.#sites.story.lines,
       details: violations.length === 0 ? '' : clusters.map(({ nodes }) => describeSimNodes(nodes)).join('\n'),

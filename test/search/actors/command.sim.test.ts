@@ -43,26 +43,26 @@ test.serial(
     );
     t.is(code, 0);
     t.regex(text, /^actors: all [\d,]+ states in .*: mine, with any lag and up to 1 leader change$/m);
-    t.regex(text, /^checked: [^]*parallelism \([\d,]+ states\)[^]*^never applied: restartPolicy/m);
-    t.regex(text, /^models, not the production code: .*the actors' host/m);
+    t.regex(text, /^ +checked: [^]*parallelism \([\d,]+ states\)[^]*^ +never applied: restartPolicy/m);
+    t.regex(text, /^ +models, not the production code: .*the actors' host/m);
     t.regex(text, /Job: \d+ of \d+ taken; never: observing → idle \[isManagedElsewhere\]/);
-    t.regex(text, /✔ no guarantee was broken$/);
+    t.regex(text, /^✔ sim --search --exhaustive: no guarantee is broken in all [\d,]+ states$/m);
   },
 );
 
-test.serial('a search that is cut short does not say "all", and fails', async (t) => {
+test.serial('a search that is cut short does not say "all", and has the documented exit code 1', async (t) => {
   const story = 'setup: deployment.yaml\nstory: [{ scale: Deployment/web, replicas: 9 }]\nfaults: { lostPods: 3 }';
   const { code, text } = await search(fileWith(story), '--seconds', '1');
   t.is(code, 1);
   t.regex(text, /^actors: only [\d,]+ states/);
-  t.regex(text, /✘ not all states were visited; give more --seconds$/);
+  t.regex(text, /^\? .*not judged: not all states were visited; give more --seconds$/m);
 });
 
 test.serial('a search that maxPods cuts off is no proof', async (t) => {
   const story = 'setup: deployment.yaml\nstory: [{ image: Deployment/web, to: "app:2" }]\nmaxPods: 2';
   const { code, text } = await search(fileWith(story));
   t.is(code, 1);
-  t.regex(text, /^actors: only [^]*✘ not all states were visited; maxPods has cut off \d+: raise it$/);
+  t.regex(text, /^actors: only [^]*not judged: not all states were visited; maxPods has cut off \d+: raise it\n/);
 });
 
 test.serial("a user's invariant is judged once the setup is at rest, and not while it is created", async (t) => {
@@ -70,12 +70,12 @@ test.serial("a user's invariant is judged once the setup is at rest, and not whi
   const story = (step: string) =>
     fileWith(`setup: deployment.yaml\nstory: [${step}]\nlag: 1\ninvariants: ${invariants}`);
   t.is((await search(story('{ scale: Deployment/web, replicas: 1 }'))).code, 0);
-  t.regex((await search(story('{ scale: Deployment/web, replicas: 0 }'))).text, /✘ some: /);
+  t.regex((await search(story('{ scale: Deployment/web, replicas: 0 }'))).text, /^✘ .*: some: /m);
 });
 
 test.serial('the counterexample of a lifecycle module is told, saved, replayed and traced', async (t) => {
   const saved = join(folder, 'case.json');
-  const verdict = /✘ maxSurge: Deployment\/web has 4 Pods, and replicas and maxSurge allow 3/;
+  const verdict = /✘ (.*: )?maxSurge: Deployment\/web has 4 Pods, and replicas and maxSurge allow 3/;
   const { code, text } = await search(join(folder, 'eager.yaml'), '--json', saved);
   t.is(code, 1);
   t.regex(text, /^ +1\. the user sets the image of Deployment\/web to app:2/m);
@@ -83,7 +83,7 @@ test.serial('the counterexample of a lifecycle module is told, saved, replayed a
   t.regex(text, verdict);
   const replayed = await printedBy(() => simCommand(['--replay', saved]));
   t.is(replayed.code, 1);
-  t.true(text.includes(replayed.text));
+  for (const line of replayed.text.split('\n')) t.true(text.includes(line.replace('✘ ', '')), line);
   const traced = await printedBy(() => labTraceCommand([saved]));
   t.regex(traced.text, /3 Pods, 3 ready .* cache → actors +Deployment\/web observes/);
   t.regex(traced.text, verdict);
@@ -104,7 +104,7 @@ test.serial("a user's invariant is broken with its own words, in the exhaustive 
     await printedBy(() => simCommand(['--search', '--file', story])),
   ]) {
     t.is(code, 1);
-    t.regex(text, /^✘ few: a second Pod exists$/m);
+    t.regex(text, /^✘ sim .*: few: a second Pod exists$/m);
   }
 });
 
@@ -115,6 +115,7 @@ test.serial('--safeguards prints which guarantee needs which safeguard', async (
   t.is(code, 0);
   t.regex(text, /^story +guarantee +with all +no fence +no catchUp +no ownWrites +no createOnce$/m);
   t.regex(text, /^job +parallelism +✔ +✘ \d+ +✘ \d+ +✘ \d+ +✔$/m);
+  t.regex(text, /^✔ .*: with all safeguards, no guarantee is broken\n[^]*the actors' host/m);
   t.like(JSON.parse(readFileSync(rows, 'utf8')), [
     { guarantee: 'parallelism', cells: { all: 'holds', createOnce: 'holds' } },
   ]);
