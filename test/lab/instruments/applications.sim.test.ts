@@ -1,9 +1,10 @@
-/** Each field of an application's file, played on both engines against a model of a store. It must act, or be refused. */
+/** Each field of an application's file, played on both engines against a model of a store. It must act, be refused, or be named as having no effect. */
 import test, { type ExecutionContext } from 'ava';
 import { POD_FAULT_KINDS } from '#src/base/pod-faults.ts';
 import { playCrashStates } from '#src/lab/application/crash-states/crash-states.ts';
 import { judgeCrashStates } from '#src/lab/application/crash-states/verdict.ts';
 import { playModel, readModelExperiment } from '#test/support/application-model.ts';
+import { playOnFakeCluster, TESTBED_ROWS } from './application-testbed.ts';
 import { modelTestbed } from '../application/crash-states/model.ts';
 
 type File = Record<string, unknown>;
@@ -70,10 +71,6 @@ const ROWS: Record<string, Row> = {
   'crashStates.damage': { value: 'torn-sector' },
 };
 
-/** No engine reads these, but the command and the real testbed that both share. The tests in test/e2e play them. */
-const OF_THE_TESTBED =
-  'question application.apply application.install application.nodes client.image client.write client.read crashStates.container values variants.values';
-
 test('the table has a row for every field', (t) => {
   const knownIn = (file: File): string[] =>
     /known are (.*)/.exec(t.throws(() => readModelExperiment(JSON.stringify(file))).message)?.[1]!.split(', ') ?? [];
@@ -82,8 +79,8 @@ test('the table has a row for every field', (t) => {
     return parts.length === 0 ? name : parts.map((part) => `${name}.${part}`);
   });
   t.deepEqual(
-    names.filter((name) => !(name in ROWS)),
-    OF_THE_TESTBED.split(' '),
+    names.filter((name) => !(name in ROWS) && !(name in TESTBED_ROWS)),
+    [],
   );
 });
 
@@ -136,5 +133,20 @@ for (const engine of Object.keys(ENGINES) as Engine[])
         t.true(without === (await play(t, control, defect)), 'the control repeats');
         t.true(without !== (await play(t, trial, defect)));
       }
+    });
+  }
+
+for (const engine of Object.keys(ENGINES) as Engine[])
+  for (const [name, { trial, given, shows }] of Object.entries(TESTBED_ROWS)) {
+    if (name.startsWith('crashStates.') && engine !== 'crashStates') continue;
+    test.serial(`${engine}: ${name} acts on the cluster, the commands or the report`, async (t) => {
+      const control = {
+        ...ENGINES[engine],
+        application: { install: ':' },
+        client: { write: ': $N', read: ':' },
+        ...given,
+      };
+      t.notRegex(await playOnFakeCluster(t, control), shows);
+      t.regex(await playOnFakeCluster(t, { ...control, ...trial }), shows);
     });
   }

@@ -27,6 +27,7 @@ import { VerdictWriter } from '../verdict-writer.ts';
 import { holdKeptState, runCrashStates, withKeptStateFlags } from './crash-states/crash-states.ts';
 import { APPLICATION_RUN_FLAGS } from './flags.ts';
 import { playAndJudgeVariant } from './one-run.ts';
+import type { ApplicationSetup } from './testbed.ts';
 
 /** Faults: UsageError, LAB_FILE. */
 export function loadApplicationExperiment(path: string): ApplicationExperiment {
@@ -52,9 +53,9 @@ export async function applicationExperimentCommand(
 
 export async function playApplicationFile(
   whole: ApplicationExperiment,
-  given: { path: string; flags: ParsedFlags; signal: AbortSignal; isReplay?: true },
+  given: { path: string; flags: ParsedFlags; signal: AbortSignal; isReplay?: true } & Pick<ApplicationSetup, 'launch'>,
 ): Promise<number> {
-  const { path, flags, signal, isReplay } = given;
+  const { path, flags, signal, isReplay, launch } = given;
   const experiment = withKeptStateFlags(withFlags(whole, flags), flags);
   checkFlagsWithoutEffect(experiment, flags);
   if (flags.values['hold'] === true) return await holdKeptState({ experiment, path, flags, signal });
@@ -73,7 +74,7 @@ export async function playApplicationFile(
     for (let seed = first; seed < first + count && !signal.aborted; seed += 1) {
       const title = [experiment.name, variant.name, count > 1 ? `seed ${seed}` : ''].filter(Boolean).join(', ');
       const own = narrowToVariant({ ...experiment, variants: whole.variants }, variant);
-      const setup = { experiment: own, variant, directory: resolve(dirname(path)), signal };
+      const setup = { experiment: own, variant, directory: resolve(dirname(path)), signal, ...(launch && { launch }) };
       const optionsOf = (engine: SavedRunFinding['engine']): VariantRunOptions => {
         const run = { engine, experiment: path, variant: variant.name, seed };
         const evidence = isReplay || keptFolder !== '' ? undefined : evidenceFolderOf(experiment, run, flags);

@@ -15,7 +15,7 @@ import type { ApplicationTestbed } from '#src/lab/application/testbed.ts';
 import { injectFault } from '../../run/inject-fault.cjs';
 import { launchCluster, type LaunchedCluster } from '../../run/launch.cjs';
 import { LabApiConnection } from '../real-controller/api-connection.ts';
-import { ClientShell, shellInPod, shellOnMachine } from './client-shell.ts';
+import { ClientShell, type OpenShell, shellInPod, shellOnMachine } from './client-shell.ts';
 import { ClusterNotes, testbedNowMs } from './cluster-notes.ts';
 import { InstrumentHealth } from './instrument.ts';
 
@@ -38,6 +38,14 @@ export interface ApplicationSetup {
   signal: AbortSignal;
   /** Called with what the setup is doing. */
   onWait?: (line: string) => void;
+  /** Starts the cluster. The default is one of real processes. */
+  launch?: (options: { nodes: number; apply: unknown[] }) => Promise<ApplicationCluster>;
+}
+
+export interface ApplicationCluster {
+  cluster: LaunchedCluster;
+  api: LabApiConnection;
+  shellIn: (podPath: string, container?: string) => OpenShell;
 }
 
 /**
@@ -46,20 +54,16 @@ export interface ApplicationSetup {
  */
 export async function withApplicationTestbed<T>(
   setup: ApplicationSetup,
-  work: (testbed: ApplicationTestbed, parts: { cluster: LaunchedCluster; api: LabApiConnection }) => Promise<T>,
+  work: (testbed: ApplicationTestbed, parts: ApplicationCluster) => Promise<T>,
 ): Promise<T> {
-  const { experiment, variant, directory, signal } = setup;
+  const { experiment, variant, directory, signal, launch = launchRealCluster } = setup;
   const { client } = experiment;
-  const cluster = await launchWithManifests(setup);
-  const api = new LabApiConnection(Number(new URL(cluster.server).port), {
-    authorityPem: cluster.tls.ca,
-    certificatePem: cluster.tls.cert,
-    privateKeyPem: cluster.tls.key,
-  });
+  const parts = await launch({ nodes: experiment.nodes, apply: variant.manifests });
+  const { cluster, api, shellIn } = parts;
   const over = new AbortController();
   const health = new InstrumentHealth(cluster, api);
   const onMachine = shellOnMachine({ cwd: directory, env: cluster.env });
-  const open = client.image === undefined ? onMachine : shellInPod(cluster, CLIENT_PATH);
+  const open = client.image === undefined ? onMachine : shellIn(CLIENT_PATH);
   const installer = new ClientShell(onMachine);
   const shells = new Map([['install', installer]]);
   signal.addEventListener('abort', () => installer.close(), { signal: over.signal });
@@ -87,7 +91,7 @@ export async function withApplicationTestbed<T>(
       notes: (logsSinceMs) => notes.list(logsSinceMs),
       instrumentFailure: () => health.failure(),
     };
-    return await work(testbed, { cluster, api });
+    return await work(testbed, parts);
   } finally {
     over.abort();
     for (const shell of shells.values()) shell.close();
@@ -96,18 +100,17 @@ export async function withApplicationTestbed<T>(
   }
 }
 
-async function launchWithManifests({ experiment, variant }: ApplicationSetup): Promise<LaunchedCluster> {
-  try {
-    return await launchCluster(LAUNCHER, {
-      pods: 'real',
-      faults: true,
-      nodes: experiment.nodes,
-      apply: variant.manifests,
-    });
-  } catch (error) {
+async function launchRealCluster(options: { nodes: number; apply: unknown[] }): Promise<ApplicationCluster> {
+  const cluster = await launchCluster(LAUNCHER, { pods: 'real', faults: true, ...options }).catch((error: unknown) => {
     const { code = '', message } = error as NodeJS.ErrnoException;
     throw MANIFEST_CODES.includes(code) ? runEndFault('experiment', message) : error;
-  }
+  });
+  const api = new LabApiConnection(Number(new URL(cluster.server).port), {
+    authorityPem: cluster.tls.ca,
+    certificatePem: cluster.tls.cert,
+    privateKeyPem: cluster.tls.key,
+  });
+  return { cluster, api, shellIn: (podPath, container) => shellInPod(cluster, podPath, container) };
 }
 
 async function prepareApplication(

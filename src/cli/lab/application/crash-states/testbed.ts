@@ -20,9 +20,9 @@ import {
 import type { CrashTestbed } from '#src/lab/application/crash-states/testbed.ts';
 import { runEndFault } from '#src/lab/application/run-control.ts';
 import type { ApplicationTestbed } from '#src/lab/application/testbed.ts';
-import type { LaunchedCluster } from '../../../run/launch.cjs';
 import type { LabApiConnection } from '../../real-controller/api-connection.ts';
-import { ClientShell, shellInPod } from '../client-shell.ts';
+import { ClientShell } from '../client-shell.ts';
+import type { ApplicationCluster } from '../testbed.ts';
 
 /** Longer than the node waits for a step, so that its reason arrives first. */
 const ANSWER_MS = 130_000;
@@ -32,7 +32,7 @@ export interface CrashTestbedParts {
   /** The variables of the client's commands. */
   values: Record<string, string>;
   application: ApplicationTestbed;
-  cluster: Pick<LaunchedCluster, 'server' | 'tls'>;
+  shellIn: ApplicationCluster['shellIn'];
   api: Pick<LabApiConnection, 'send' | 'open'>;
   store: BlockStore;
   signal: AbortSignal;
@@ -71,7 +71,7 @@ export class ClusterCrashTestbed implements CrashTestbed {
   };
 
   async open(): Promise<CrashStatesTarget> {
-    const { experiment, cluster, api } = this.#parts;
+    const { experiment, shellIn, api } = this.#parts;
     const { target, namespace, container } = experiment.crashStates;
     const opened = await this.#ask<CrashStatesTarget>({ type: 'open', target, namespace });
     if (container === undefined) return opened;
@@ -84,7 +84,7 @@ export class ClusterCrashTestbed implements CrashTestbed {
         'experiment',
         `crashStates.container is '${container}'; ${opened.pods[0]} has ${names.join(', ')}`,
       );
-    this.#shell = new ClientShell(shellInPod(cluster, path, container));
+    this.#shell = new ClientShell(shellIn(path, container));
     return opened;
   }
 
