@@ -1,0 +1,3 @@
+import { testReleasedExamples } from './released-examples.ts';
+
+testReleasedExamples('seconds');
