@@ -142,6 +142,8 @@ const MAY_IMPORT = {
   'search/visits': ['base', 'api', 'kubelet', 'network', 'dashboard', 'telemetry', 'health', 'sim', 'search'],
   // An experiment is data; what plays it is given to it.
   lab: ['base', 'sim', 'search', 'pkg:yaml'],
+  // The search as an engine, also without each safeguard of the actors' host.
+  'lab/exhaustive': ['base', 'sim', 'search', 'lab', 'actors/safeguards.ts'],
   // The scheduler decides, in a loop without nodes.
   'lab/workload': ['base', 'api', 'actors/scheduler', 'sim', 'lab'],
   // Experiments on controllers speak the API, with the simulator or with real processes.

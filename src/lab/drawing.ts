@@ -2,8 +2,8 @@
  * A drawing as plain data, which can be rendered as inline SVG, as a standalone SVG file or as PDF. Lengths are in
  * points from the upper left corner. Pure.
  */
-import { embedTrueTypeFont, type PdfFont, pdfStream } from './pdf-font.ts';
-import type { TrueTypeFont } from './truetype.ts';
+import { embedTrueTypeFont, type PdfFont, pdfStream } from '#src/lab/measurement/pdf-font.ts';
+import type { TrueTypeFont } from '#src/lab/measurement/truetype.ts';
 
 export type DrawingShape =
   | { type: 'line'; from: DrawingPoint; to: DrawingPoint; ink: DrawingColour; width?: number; dash?: readonly number[] }

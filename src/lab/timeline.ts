@@ -3,9 +3,9 @@
  * Every kind of experiment can fill it. Pure.
  */
 import { type Drawing, type DrawingColour, type DrawingShape, estimateTextWidth } from './drawing.ts';
-import { axisTicks } from './plots.ts';
-import { formatMeasurement } from './results.ts';
-import type { RunTimeline, TimelineRequest } from './timeline-data.ts';
+import { axisTicks } from '#src/lab/measurement/plots.ts';
+import { formatMeasurement } from '#src/lab/measurement/results.ts';
+import type { RunTimeline, TimelineRequest } from '#src/lab/measurement/timeline-data.ts';
 
 export type { RunTimeline, TimelineRequest };
 

@@ -6,9 +6,9 @@
  */
 import { availableParallelism } from 'node:os';
 import { runCampaignOnWorkers } from '#src/cli/lab/workers.ts';
-import { ExperimentCampaign } from '#src/lab/campaign.ts';
-import type { Experiment } from '#src/lab/experiment.ts';
-import { measuredOutcomesOf, summarizeMeasure } from '#src/lab/results.ts';
+import { ExperimentCampaign } from '#src/lab/measurement/campaign.ts';
+import type { Experiment } from '#src/lab/measurement/experiment.ts';
+import { measuredOutcomesOf, summarizeMeasure } from '#src/lab/measurement/results.ts';
 import { row } from './load.ts';
 
 const FAILURES_A_RUN = 100;

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { runExperimentLocally } from '#src/cli/lab/local.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
-import type { Experiment } from '#src/lab/experiment.ts';
+import type { Experiment } from '#src/lab/measurement/experiment.ts';
 import { FITTED_WORK_COSTS, type WorkCosts } from '#src/sim/work-costs.ts';
 
 /** The first of the ports that the nodes take. */

@@ -74,7 +74,10 @@ test("simulation.md lists the environments that the simulator's search runs, and
 
 test('experiments.md has every rule, verdict and included experiment', (t) => {
   t.deepEqual(sorted(firstColumn('experiments', 'Rules')), sorted(Object.keys(TODAYS_RULES)));
-  const endings = all(/type ExperimentRunEnding =[^;]*/.exec(read('src/lab/experiment.ts'))?.[0] ?? '', /'([\w-]+)'/g);
+  const endings = all(
+    /type ExperimentRunEnding =[^;]*/.exec(read('src/lab/measurement/experiment.ts'))?.[0] ?? '',
+    /'([\w-]+)'/g,
+  );
   t.deepEqual(sorted(['measured', ...firstColumn('experiments', 'Verdicts')]), sorted(endings));
   const files = readdirSync(new URL('cluster-config/experiments/', root), { recursive: true, encoding: 'utf8' });
   for (const name of firstColumn('experiments', 'Included experiments'))

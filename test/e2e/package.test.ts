@@ -15,7 +15,7 @@ import { MODULES_MOVED_TO_TESTS, RENAMED_MODULES } from '../../.build/former-mod
 
 const LIBRARY = '/lib/x86_64-linux-gnu/libatomic.so.1';
 /** Most of these modules load the table of kinds, which needs the Node.js that the package brings. */
-const NEEDS_OWN_NODE = /^src\/(backups|lab|cli\/(commands|lab|local)|node\/health)\//;
+const NEEDS_OWN_NODE = /^src\/(backups|lab|cli\/(commands|lab|local|sim)|node\/health)\//;
 
 /** Returns what the notices lack of the page's libraries, a bundled package, the API definitions, and these further packages. */
 function lacksOf(notices: string, ...more: string[]): string[] {

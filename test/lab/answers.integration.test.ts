@@ -2,42 +2,42 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { findSystemFont } from '#src/cli/lab/figures.ts';
-import { judgeMeasurement } from '#src/lab/measurement-verdict.ts';
-import { TrueTypeFont } from '#src/lab/truetype.ts';
+import { judgeMeasurement } from '#src/lab/measurement/verdict.ts';
+import { TrueTypeFont } from '#src/lab/measurement/truetype.ts';
 import { needs } from '#test/support/needs.ts';
 import { renderPdf, renderSvg } from '#src/lab/drawing.ts';
-import type { Experiment, ExperimentRun, ExperimentRunOutcome, LabVariant } from '#src/lab/experiment.ts';
-import { ExperimentCampaign } from '#src/lab/campaign.ts';
-import { mergeExperimentResults } from '#src/lab/merge.ts';
-import { readExperiment } from '#src/lab/read.ts';
+import type { Experiment, ExperimentRun, ExperimentRunOutcome, LabVariant } from '#src/lab/measurement/experiment.ts';
+import { ExperimentCampaign } from '#src/lab/measurement/campaign.ts';
+import { mergeExperimentResults } from '#src/lab/measurement/merge.ts';
+import { readExperiment } from '#src/lab/measurement/read.ts';
 import {
   deriveLeadershipHistory,
   type LeadershipEvidence,
   type LeadershipHistory,
   type RoleLogRecord,
-} from '#src/lab/leadership-history.ts';
-import { buildFigureFiles, buildReportFigures } from '#src/lab/report.ts';
+} from '#src/lab/measurement/leadership-history.ts';
+import { buildFigureFiles, buildReportFigures } from '#src/lab/measurement/report.ts';
 import {
   checkExpectations,
   pairedDifference,
   formatMeasurement,
   significantDirection,
   type ExperimentResults,
-} from '#src/lab/results.ts';
+} from '#src/lab/measurement/results.ts';
 import {
   confidenceInterval95,
   groupedConfidenceInterval95,
   quantileOfSorted,
   studentTQuantile975,
-} from '#src/lab/statistics.ts';
-import { starterExperimentText } from '#src/lab/starter.ts';
+} from '#src/lab/measurement/statistics.ts';
+import { starterExperimentText } from '#src/lab/measurement/starter.ts';
 import {
   experimentResultRows,
   formatRunsCsv,
   formatSamplesCsv,
   hasNoCommonSeeds,
   initialLeaderTableRows,
-} from '#src/lab/text.ts';
+} from '#src/lab/measurement/text.ts';
 import { renderTracePage } from '#src/lab/trace-page.ts';
 import { TraceViewer } from '#src/lab/trace-walk.ts';
 import { formatRunTrace, type RunTrace } from '#src/lab/trace.ts';

@@ -8,12 +8,12 @@ import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { LOCALLY_INJECTABLE_FAULTS } from '#src/cli/lab/local-cluster.ts';
 import { runExperimentLocally } from '#src/cli/lab/local.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
-import { worldAndVariantOf } from '#src/lab/campaign.ts';
-import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import { readExperiment } from '#src/lab/read.ts';
+import { worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
+import type { ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
+import { readExperiment } from '#src/lab/measurement/read.ts';
 import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
-import { describeTargetLimits } from '#src/lab/target-limits.ts';
-import { type ExperimentResults, summarizeMeasure } from '#src/lab/results.ts';
+import { describeTargetLimits } from '#src/lab/measurement/target-limits.ts';
+import { type ExperimentResults, summarizeMeasure } from '#src/lab/measurement/results.ts';
 import { fitWorkCosts, realWorkPerWriteMs, simulatedWorkPerWriteMs } from '#test/bench/work-costs.ts';
 import { createLab } from '#test/support/lab.ts';
 

@@ -14,9 +14,9 @@ import {
   COURSE_PROGRAM_LETTERS,
   plantedBugIndexOf,
   resolvePlantedBugs,
-} from '#src/cli/lab/programs.ts';
+} from '#src/lab/simulated/course-programs.ts';
 import { parseExperimentText } from '#src/cli/lab/file.ts';
-import { worldAndVariantOf } from '#src/lab/campaign.ts';
+import { worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
 import { isLong } from '#test/sim/seeds.ts';
 
 function folder(t: { teardown: (act: () => void) => void }): string {

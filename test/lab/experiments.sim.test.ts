@@ -7,9 +7,9 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { loadExperimentFile } from '#src/cli/lab/file.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
-import { ExperimentCampaign } from '#src/lab/campaign.ts';
-import type { ExperimentWorld } from '#src/lab/experiment.ts';
-import { disqualifyingOutcome } from '#src/lab/results.ts';
+import { ExperimentCampaign } from '#src/lab/measurement/campaign.ts';
+import type { ExperimentWorld } from '#src/lab/measurement/experiment.ts';
+import { disqualifyingOutcome } from '#src/lab/measurement/results.ts';
 
 const folder = fileURLToPath(new URL('../../cluster-config/experiments/', import.meta.url));
 /** Experiments on controllers and applications have tests of their own. */

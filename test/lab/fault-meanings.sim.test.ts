@@ -1,6 +1,6 @@
 /** A fault gives the same figures on all simulated tiers that have it. Real nodes are in calibration.long.test.ts. */
 import test from 'ava';
-import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import type { ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
 import { FULL_NODE_SIM_FAULTS } from '#src/lab/simulated/nodes/faults.ts';
 import { playTrial } from './play.ts';
 

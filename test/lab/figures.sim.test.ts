@@ -1,15 +1,15 @@
 /** Tests that simulated experiments give the figures that follow from their files. */
 import test from 'ava';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
-import { ExperimentCampaign, worldAndVariantOf } from '#src/lab/campaign.ts';
-import type { Experiment, ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import { readExperiment } from '#src/lab/read.ts';
-import { buildReportFigures } from '#src/lab/report.ts';
-import { type ExperimentResults, summarizeMeasure } from '#src/lab/results.ts';
+import { ExperimentCampaign, worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
+import type { Experiment, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
+import { readExperiment } from '#src/lab/measurement/read.ts';
+import { buildReportFigures } from '#src/lab/measurement/report.ts';
+import { type ExperimentResults, summarizeMeasure } from '#src/lab/measurement/results.ts';
 import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
 import { FULL_NODE_SIM_FAULTS } from '#src/lab/simulated/nodes/faults.ts';
 import { consensusCoreTimingOf } from '#src/lab/simulated/run.ts';
-import { describeTargetLimits } from '#src/lab/target-limits.ts';
+import { describeTargetLimits } from '#src/lab/measurement/target-limits.ts';
 import { KUBERNETES_DEFAULT_TIMINGS } from '#src/node/settings/times.ts';
 
 const capabilities = {

@@ -1,9 +1,9 @@
 /** Tests of parsing an experiment file: what it means, and how its errors are reported. */
 import test from 'ava';
 import { requireLocalTargetSupport } from '#src/cli/lab/local.ts';
-import { createLinkConditions, generateTimedFaults } from '#src/lab/chance.ts';
-import { readExperiment } from '#src/lab/read.ts';
-import type { LabCapabilities } from '#src/lab/tiers.ts';
+import { createLinkConditions, generateTimedFaults } from '#src/lab/measurement/chance.ts';
+import { readExperiment } from '#src/lab/measurement/read.ts';
+import type { LabCapabilities } from '#src/lab/measurement/tiers.ts';
 import { isFault } from '#src/base/fault.ts';
 
 const subject: LabCapabilities = {

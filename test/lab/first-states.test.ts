@@ -1,6 +1,6 @@
 /** Tests that the objects of two clusters in one experiment are translated so that they can be compared. */
 import test from 'ava';
-import { createObjectNormalizer } from '#src/cli/lab/real-controller/first-states.ts';
+import { createObjectNormalizer } from '#src/lab/controllers/first-states.ts';
 
 const service = (uid: string, port: number, more = {}) => ({
   kind: 'Service',

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
-import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import type { ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
 import { runFullNodeExperiment } from '#src/lab/simulated/nodes-run.ts';
 
 const path = fileURLToPath(new URL('../../cluster-config/experiments/trial.yaml', import.meta.url));

@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test from 'ava';
-import type { ExperimentResults } from '#src/lab/results.ts';
+import type { ExperimentResults } from '#src/lab/measurement/results.ts';
 import { background, createLab, eventually, MAIN } from '#test/support/lab.ts';
 
 const FAULTS = `

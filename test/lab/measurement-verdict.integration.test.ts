@@ -8,7 +8,7 @@ import { replayMeasurementFinding } from '#src/cli/lab/measurement-replay.ts';
 import { compareResultsCommand, measurementCommand } from '#src/cli/lab/measurement.ts';
 import { MEASUREMENT_FLAGS } from '#src/cli/lab/run-flags.ts';
 import { readFlags } from '#src/cli/usage.ts';
-import type { ExperimentResults } from '#src/lab/results.ts';
+import type { ExperimentResults } from '#src/lab/measurement/results.ts';
 import type { LabVerdict } from '#src/lab/verdict/verdict.ts';
 import { PROJECT } from '#test/support/lab.ts';
 import { playTrial, readTrial } from './play.ts';

@@ -2,8 +2,8 @@
 import { fileURLToPath } from 'node:url';
 import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
-import { worldAndVariantOf } from '#src/lab/campaign.ts';
-import type { Experiment, ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import { worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
+import type { Experiment, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
 import type { RunObserver } from '#src/lab/simulated/observed-group.ts';
 
 const PATH = fileURLToPath(new URL('../../cluster-config/experiments/trial.yaml', import.meta.url));

@@ -1,10 +1,10 @@
 /** Tests of what a report compares and draws, from outcomes that are written down here. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import { buildReportFigures } from '#src/lab/report.ts';
-import type { ExperimentResults } from '#src/lab/results.ts';
-import { experimentWarnings, pairedDifferenceRows } from '#src/lab/text.ts';
+import type { ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
+import { buildReportFigures } from '#src/lab/measurement/report.ts';
+import type { ExperimentResults } from '#src/lab/measurement/results.ts';
+import { experimentWarnings, pairedDifferenceRows } from '#src/lab/measurement/text.ts';
 import { waterfallTables } from '#src/lab/waterfall/figure.ts';
 import { readTrial } from './play.ts';
 import { reportPageOf } from './reports.ts';

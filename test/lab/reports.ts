@@ -1,7 +1,7 @@
 /** The verdict and the page of a measurement's results, as `lab run` writes them. */
 import { measurementReportOf } from '#src/cli/lab/measurement.ts';
-import { judgeMeasurement } from '#src/lab/measurement-verdict.ts';
-import type { ExperimentResults } from '#src/lab/results.ts';
+import { judgeMeasurement } from '#src/lab/measurement/verdict.ts';
+import type { ExperimentResults } from '#src/lab/measurement/results.ts';
 import { renderVerdictPage } from '#src/lab/verdict/html.ts';
 import { formatVerdict } from '#src/lab/verdict/text.ts';
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import type { ExperimentResults } from '#src/lab/results.ts';
+import type { ExperimentResults } from '#src/lab/measurement/results.ts';
 import { drawTimeline, listTimeline, type RunTimeline, type TimelineRequest } from '#src/lab/timeline.ts';
 import { reportPageOf } from './reports.ts';
 

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { loadFreshModuleExport } from '#src/host/rules-module.ts';
-import type { ExperimentRun, ExperimentRunOutcome, SchedulerWorkloadSpec } from '#src/lab/experiment.ts';
+import type { ExperimentRun, ExperimentRunOutcome, SchedulerWorkloadSpec } from '#src/lab/measurement/experiment.ts';
 import { runSchedulerWorkload, type GpuNode, type GpuPod } from '#src/lab/workload/play.ts';
 import {
   generateSchedulerWorkload,

@@ -5,7 +5,7 @@
 import { resolve } from 'node:path';
 import { readYamlFile } from '#src/host/user-files.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { ExperimentCampaign } from '#src/lab/campaign.ts';
+import { ExperimentCampaign } from '#src/lab/measurement/campaign.ts';
 import {
   disqualifyingOutcome,
   formatMeasurement,
@@ -13,10 +13,15 @@ import {
   measuredOutcomesOf,
   pairedDifference,
   significantDirection,
-} from '#src/lab/results.ts';
+} from '#src/lab/measurement/results.ts';
 import { createPrng } from '#src/sim/random.ts';
 import { parseExperimentText } from './file.ts';
-import { COURSE_PROGRAM_LETTERS, courseProgramName, COURSE_PLANTED_BUGS, plantedBugIndexOf } from './programs.ts';
+import {
+  COURSE_PROGRAM_LETTERS,
+  courseProgramName,
+  COURSE_PLANTED_BUGS,
+  plantedBugIndexOf,
+} from '#src/lab/simulated/course-programs.ts';
 import { runCampaignOnWorkers } from './workers.ts';
 
 export interface ExerciseCheckResult {

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { renderPdf, renderSvg } from '#src/lab/drawing.ts';
-import { buildFigureFiles } from '#src/lab/report.ts';
-import type { ExperimentResults } from '#src/lab/results.ts';
-import { TrueTypeFont } from '#src/lab/truetype.ts';
+import { buildFigureFiles } from '#src/lab/measurement/report.ts';
+import type { ExperimentResults } from '#src/lab/measurement/results.ts';
+import { TrueTypeFont } from '#src/lab/measurement/truetype.ts';
 import { type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
 
 /** Where Debian, Fedora, Arch, Alpine and macOS keep a sans-serif font. Those with Helvetica's widths come first. */

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { prepareOutputFile } from '#src/host/output-file.ts';
-import { STARTER_RAFT_RULES_MODULE, starterExperimentText } from '#src/lab/starter.ts';
+import { STARTER_RAFT_RULES_MODULE, starterExperimentText } from '#src/lab/measurement/starter.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { quoteShellWord, readFlags, UsageError } from '../usage.ts';
 

@@ -12,7 +12,7 @@ import { keepOutputTail } from '#src/base/child-process.ts';
 import { unrefClock } from '#src/drivers/clock.ts';
 import { TRIGGERED_FAULTS_FILE, FAULT_LEASES_FILE } from '#src/drivers/experiment/leases.ts';
 import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, type ExperimentVariant } from '#src/host/experiment.ts';
-import { type ExperimentWorld, type LabVariant, replicaSettingsOfVariant } from '#src/lab/experiment.ts';
+import { type ExperimentWorld, type LabVariant, replicaSettingsOfVariant } from '#src/lab/measurement/experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import { Fault, errorMessageOf } from '#src/base/fault.ts';
 import { createGitIgnoredDirectory, writePrivateFileAtomically } from '#src/host/cluster-files.ts';

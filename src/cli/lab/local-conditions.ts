@@ -1,8 +1,8 @@
 /** Turns an experiment's `network` and `disk` into the leases with which real nodes delay their own links and syncs. Pure. */
 import type { InjectedFaultLease } from '#src/drivers/experiment/leases.ts';
-import { delayQuantile, memberOrSiteNames } from '#src/lab/chance.ts';
-import type { ExperimentNetworkSpec, ExperimentWorld } from '#src/lab/experiment.ts';
-import { REAL_DELAY_MS_MIN } from '#src/lab/target-limits.ts';
+import { delayQuantile, memberOrSiteNames } from '#src/lab/measurement/chance.ts';
+import type { ExperimentNetworkSpec, ExperimentWorld } from '#src/lab/measurement/experiment.ts';
+import { REAL_DELAY_MS_MIN } from '#src/lab/measurement/target-limits.ts';
 
 export type StandingLease = Omit<InjectedFaultLease, 'id' | 'untilMs'>;
 

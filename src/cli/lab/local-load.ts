@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import type { ExperimentRun } from '#src/lab/experiment.ts';
+import type { ExperimentRun } from '#src/lab/measurement/experiment.ts';
 import type { FinalNodeState, SimViolation } from '#src/sim/history.ts';
 import { ApiLoadGenerator, finalStateFromList } from '#src/lab/simulated/api-load.ts';
 import { contentTypeOf, type ExperimentApi, placeClients } from '#src/lab/simulated/experiment-api.ts';

@@ -1,7 +1,7 @@
 /** Collects the steps that real nodes have recorded for an experiment's waterfall. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { STEP_FLUSH_MS, takeRecordedSteps } from '#src/host/step-file.ts';
-import type { LabVariant } from '#src/lab/experiment.ts';
+import type { LabVariant } from '#src/lab/measurement/experiment.ts';
 import type { WaterfallMeasures, WaterfallMeter } from '#src/lab/simulated/waterfall-meter.ts';
 import type { LocalLabCluster } from './local-cluster.ts';
 

@@ -7,9 +7,9 @@ import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { unrefClock } from '#src/drivers/clock.ts';
-import { failedRunOutcome, isAcceptedFailure, outcomeOfThrownError } from '#src/lab/failed-runs.ts';
-import type { RoleLogRecord } from '#src/lab/leadership-history.ts';
-import { worldAndVariantOf } from '#src/lab/campaign.ts';
+import { failedRunOutcome, isAcceptedFailure, outcomeOfThrownError } from '#src/lab/measurement/failed-runs.ts';
+import type { RoleLogRecord } from '#src/lab/measurement/leadership-history.ts';
+import { worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
 import { type LocalRunPorts, playLocalRun } from '#src/lab/local/run.ts';
 import { sharedStepClockMs } from '#src/host/step-file.ts';
 import { LocalLoad } from './local-load.ts';
@@ -22,7 +22,7 @@ import {
   type ExperimentRun,
   type ExperimentWorld,
   type LabVariant,
-} from '#src/lab/experiment.ts';
+} from '#src/lab/measurement/experiment.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { LocalLabCluster, LOCALLY_INJECTABLE_FAULTS } from './local-cluster.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
@@ -32,7 +32,7 @@ import { readAdminCredentials } from '../local/admin.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { KUBERNETES_DEFAULT_TIMINGS, parseNodeTimingSettings } from '#src/node/settings/times.ts';
 import { recordHistory } from './history.ts';
-import { withTimelineOfFirstSeed } from '#src/lab/run-timeline.ts';
+import { withTimelineOfFirstSeed } from '#src/lab/measurement/run-timeline.ts';
 
 const DAY_MS = 24 * 3_600_000;
 

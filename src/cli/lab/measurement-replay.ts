@@ -1,7 +1,7 @@
 /** `kontiki lab replay` for a finding of a measurement: plays its run, or the runs of its `expect`, with today's file. */
-import type { Experiment } from '#src/lab/experiment.ts';
-import { measurementEvidenceOf } from '#src/lab/measurement-verdict.ts';
-import { checkExpectations } from '#src/lab/results.ts';
+import type { Experiment } from '#src/lab/measurement/experiment.ts';
+import { measurementEvidenceOf } from '#src/lab/measurement/verdict.ts';
+import { checkExpectations } from '#src/lab/measurement/results.ts';
 import { decideVerdict } from '#src/lab/verdict/verdict.ts';
 import { type ParsedFlags, UsageError } from '../usage.ts';
 import { loadExperimentFile } from './file.ts';

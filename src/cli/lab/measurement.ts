@@ -2,13 +2,13 @@
 import { addAbortListener } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
-import { ExperimentCampaign, worldAndVariantOf } from '#src/lab/campaign.ts';
-import type { Experiment } from '#src/lab/experiment.ts';
-import { causeOfFailedRun, isAcceptedFailure } from '#src/lab/failed-runs.ts';
-import { judgeMeasurement } from '#src/lab/measurement-verdict.ts';
-import { mergeExperimentResults } from '#src/lab/merge.ts';
-import { disqualifyingOutcome, type ExperimentResults, checkExpectations } from '#src/lab/results.ts';
-import { renderMeasurementSections } from '#src/lab/report.ts';
+import { ExperimentCampaign, worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
+import type { Experiment } from '#src/lab/measurement/experiment.ts';
+import { causeOfFailedRun, isAcceptedFailure } from '#src/lab/measurement/failed-runs.ts';
+import { judgeMeasurement } from '#src/lab/measurement/verdict.ts';
+import { mergeExperimentResults } from '#src/lab/measurement/merge.ts';
+import { disqualifyingOutcome, type ExperimentResults, checkExpectations } from '#src/lab/measurement/results.ts';
+import { renderMeasurementSections } from '#src/lab/measurement/report.ts';
 import {
   experimentResultRows,
   formatRunsCsv,
@@ -16,7 +16,7 @@ import {
   hasNoCommonSeeds,
   initialLeaderTableRows,
   pairedDifferenceRows,
-} from '#src/lab/text.ts';
+} from '#src/lab/measurement/text.ts';
 import type { FindingGroup, LabVerdict } from '#src/lab/verdict/verdict.ts';
 import { waterfallTables } from '#src/lab/waterfall/figure.ts';
 import { errorMessageOf } from '#src/base/fault.ts';

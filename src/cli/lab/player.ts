@@ -1,13 +1,13 @@
 /** Executes single runs in this process, for workers and for `lab trace`. */
 import { readFile } from 'node:fs/promises';
 import { readFederationCrds } from '#src/host/manifests.ts';
-import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import type { ShrunkFailingRun } from '#src/lab/results.ts';
+import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
+import type { ShrunkFailingRun } from '#src/lab/measurement/results.ts';
 import { playSimulatedRun, shrinkSimulatedRun } from '#src/lab/simulated/player.ts';
 import type { SimulatedRunPorts } from '#src/lab/simulated/ports.ts';
 import type { LabHost } from '#src/lab/simulated/run.ts';
 import { runConsensusCase } from '../sim/consensus.ts';
-import { resolvePlantedBugs } from './programs.ts';
+import { resolvePlantedBugs } from '#src/lab/simulated/course-programs.ts';
 import { loadFreshModuleExport, loadRaftRules } from '#src/host/rules-module.ts';
 import { loadConsensusCore } from '../sim/cores.ts';
 import { createSimHost, runAsyncSimulation } from '../sim/event-loop.ts';

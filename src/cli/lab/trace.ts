@@ -2,9 +2,9 @@
 import { readFile } from 'node:fs/promises';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
-import { worldAndVariantOf } from '#src/lab/campaign.ts';
-import type { Experiment, ExperimentRun } from '#src/lab/experiment.ts';
-import type { ExperimentResults } from '#src/lab/results.ts';
+import { worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
+import type { Experiment, ExperimentRun } from '#src/lab/measurement/experiment.ts';
+import type { ExperimentResults } from '#src/lab/measurement/results.ts';
 import { observeRaftGroup } from '#src/lab/simulated/observed-group.ts';
 import type { ConsensusSimCase } from '#src/sim/consensus/run.ts';
 import { RunTraceRecorder, type TraceTimeWindow } from '#src/lab/simulated/recorder.ts';

@@ -1,6 +1,6 @@
 /** A worker process that executes runs for `kontiki lab`, one at a time. It exits with its parent. */
 import { flushCompileCache } from 'node:module';
-import type { ExperimentRun } from '#src/lab/experiment.ts';
+import type { ExperimentRun } from '#src/lab/measurement/experiment.ts';
 import { ExperimentRunner } from './player.ts';
 
 /**

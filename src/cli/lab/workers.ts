@@ -7,10 +7,10 @@ import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { ExperimentCampaign } from '#src/lab/campaign.ts';
-import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import { failedRunOutcome } from '#src/lab/failed-runs.ts';
-import type { ShrunkFailingRun } from '#src/lab/results.ts';
+import type { ExperimentCampaign } from '#src/lab/measurement/campaign.ts';
+import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
+import { failedRunOutcome } from '#src/lab/measurement/failed-runs.ts';
+import type { ShrunkFailingRun } from '#src/lab/measurement/results.ts';
 import { claimCompileCacheDirectory } from '#src/host/compile-cache.js';
 
 /**

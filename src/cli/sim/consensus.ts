@@ -19,8 +19,8 @@ import { createSimHost } from './event-loop.ts';
 import { resolveOutputFlags } from '../output-flags.ts';
 import { type ParsedFlags, UsageError } from '../usage.ts';
 import type { PrintLine, SimResult } from './sim-verdict.ts';
-import type { SimOptions } from './options.ts';
-import type { SimSeedOutcome } from './totals.ts';
+import type { SimOptions } from '#src/lab/simulated/seed-options.ts';
+import type { SimSeedOutcome } from '#src/lab/simulated/seed-totals.ts';
 
 const shrinkRunsMax = 400;
 

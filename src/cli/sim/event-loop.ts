@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import type { SimHost } from '#src/sim/engine.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
-import type { SimOptions } from './options.ts';
-import type { SimSeedOutcome } from './totals.ts';
+import type { SimOptions } from '#src/lab/simulated/seed-options.ts';
+import type { SimSeedOutcome } from '#src/lab/simulated/seed-totals.ts';
 
 /** The number of simulated events between two turns of the real event loop, which handles signals and output. */
 const stepsPerTurn = 20_000;

@@ -31,7 +31,7 @@ import {
 } from '../usage.ts';
 import { readActorStories } from './actor-stories.ts';
 import { BUILT_IN_CONSENSUS_CORE_NAME, parseConsensusCoreChoice } from './cores.ts';
-import { compareSafeguards, evidenceOfSafeguards, formatSafeguardTable } from './exhaustive.ts';
+import { compareSafeguards, evidenceOfSafeguards, formatSafeguardTable } from '#src/lab/exhaustive/safeguards.ts';
 import { readSavedSimulationCase } from './saved-case.ts';
 import { playToSimVerdict, type PrintLine, type SimResult } from './sim-verdict.ts';
 import { runWithWatchdog, sendWatchdogHeartbeat } from './watchdog.ts';

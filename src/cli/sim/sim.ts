@@ -21,10 +21,15 @@ import { replayConsensusCaseFile, runConsensusSimulation, shrinkFirstFailingSeed
 import { parseConsensusCoreChoice } from './cores.ts';
 import { runAsyncSimulation, runFullNodeSimulation } from './event-loop.ts';
 import { findPlantedBugs } from './mutants.ts';
-import { SIM_TIERS, type SimOptions } from './options.ts';
+import { SIM_TIERS, type SimOptions } from '#src/lab/simulated/seed-options.ts';
 import { hasSimSearchFlags, SIM_SEARCH_FLAGS, simSearchCommand } from './search.ts';
 import { playToSimVerdict, type PrintLine, type SimResult } from './sim-verdict.ts';
-import { addSeedToSimTotals, emptySimTotals, type SimSeedOutcome, printSimTotals } from './totals.ts';
+import {
+  addSeedToSimTotals,
+  emptySimTotals,
+  type SimSeedOutcome,
+  printSimTotals,
+} from '#src/lab/simulated/seed-totals.ts';
 
 const mutations: readonly string[] = ['none', ...REPLICA_PLANTED_BUGS, ...Object.keys(PLANTED_SITE_BUGS)];
 

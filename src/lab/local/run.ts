@@ -1,10 +1,14 @@
 /** Plays and measures one run on real nodes, which src/cli/lab/local.ts has started. */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { failedRunOutcome } from '#src/lab/failed-runs.ts';
-import { measureFaults } from '#src/lab/fault-measures.ts';
-import { deriveLeadershipHistory, type RoleLogRecord, type LeadershipEvidence } from '#src/lab/leadership-history.ts';
+import { failedRunOutcome } from '#src/lab/measurement/failed-runs.ts';
+import { measureFaults } from '#src/lab/measurement/fault-measures.ts';
+import {
+  deriveLeadershipHistory,
+  type RoleLogRecord,
+  type LeadershipEvidence,
+} from '#src/lab/measurement/leadership-history.ts';
 import { desiredVoterCount } from '#src/cluster/voters.ts';
-import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
+import { generateTimedFaults, type TimedFault } from '#src/lab/measurement/chance.ts';
 import type { ApiLoadGenerator } from '#src/lab/simulated/api-load.ts';
 import { DeploymentClient } from '#src/lab/simulated/deployment.ts';
 import { MeasuredStory } from '#src/lab/story/measured-story.ts';
@@ -14,10 +18,10 @@ import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';
 import type { FaultTarget } from '#src/sim/fault-target.ts';
 import type { SimViolation } from '#src/sim/history.ts';
 import type { RunCheckCounts } from '#src/sim/run-checks.ts';
-import type { ExperimentRunOutcome, ExperimentRun, ExperimentWorld } from '#src/lab/experiment.ts';
+import type { ExperimentRunOutcome, ExperimentRun, ExperimentWorld } from '#src/lab/measurement/experiment.ts';
 import { formatViolationReasons, runEndingForViolations } from '#src/lab/simulated/load.ts';
 import { DEFAULT_REPLICA_SETTINGS } from '#src/consensus/replica/settings.ts';
-import { buildRunTimeline } from '#src/lab/run-timeline.ts';
+import { buildRunTimeline } from '#src/lab/measurement/run-timeline.ts';
 
 const PODS_READY_MS = 120_000;
 /** A node rounds its timeouts to ticks of this length. */

@@ -3,8 +3,8 @@
  * planned time, or by a client that waits for its answers, to one node after another until one responds. The responses are checked like any other history in the
  * simulator.
  */
-import { createWaitingClients, generateLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
-import type { ExperimentWorld } from '#src/lab/experiment.ts';
+import { createWaitingClients, generateLoadRequests, type LoadRequest } from '#src/lab/measurement/chance.ts';
+import type { ExperimentWorld } from '#src/lab/measurement/experiment.ts';
 import {
   checkClientHistory,
   type FinalNodeState,
@@ -12,10 +12,10 @@ import {
   type SimViolation,
   type WriteOperation,
 } from '#src/sim/history.ts';
-import { RequestLog } from '#src/lab/request-log.ts';
+import { RequestLog } from '#src/lab/measurement/request-log.ts';
 import { countRunCheck, type RunCheckCounts } from '#src/sim/run-checks.ts';
 import type { ExperimentApi } from './experiment-api.ts';
-import type { TimelineRequest } from '#src/lab/timeline-data.ts';
+import type { TimelineRequest } from '#src/lab/measurement/timeline-data.ts';
 
 const path = '/api/v1/namespaces/default/configmaps';
 const retryMs = 50;

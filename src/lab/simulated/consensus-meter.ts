@@ -8,7 +8,7 @@ import {
   type ExperimentRunOutcome,
   type LabVariant,
   replicaSettingsOfVariant,
-} from '#src/lab/experiment.ts';
+} from '#src/lab/measurement/experiment.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { peerMessageBytes } from '#src/sim/message-bytes.ts';

@@ -3,8 +3,8 @@
  * single Pods, and measures how long each change takes.
  */
 import type { Deployment } from '#src/api/objects/workloads.ts';
-import { agentNames } from '#src/lab/chance.ts';
-import type { ExperimentRunOutcome, ExperimentWorld } from '#src/lab/experiment.ts';
+import { agentNames } from '#src/lab/measurement/chance.ts';
+import type { ExperimentRunOutcome, ExperimentWorld } from '#src/lab/measurement/experiment.ts';
 import type { ExperimentApi } from './experiment-api.ts';
 
 const DEPLOYMENTS = '/apis/apps/v1/namespaces/default/deployments';

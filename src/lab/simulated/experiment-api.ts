@@ -1,7 +1,7 @@
 /** How the clients of an experiment reach the API of whole nodes, simulated or real. */
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
-import type { ExperimentWorld } from '#src/lab/experiment.ts';
-import { ExperimentLinks } from '#src/lab/links.ts';
+import type { ExperimentWorld } from '#src/lab/measurement/experiment.ts';
+import { ExperimentLinks } from '#src/lab/measurement/links.ts';
 
 /** `turn` is the index of a member, modulo the number of members. */
 export interface ExperimentApi {

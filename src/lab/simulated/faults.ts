@@ -1,6 +1,6 @@
 /** The primitives of faults in the tier `consensus`. */
 import type { RaftMessage } from '#src/consensus/raft/types.ts';
-import type { ExperimentLinks } from '#src/lab/links.ts';
+import type { ExperimentLinks } from '#src/lab/measurement/links.ts';
 import { RaftMemberFaults } from '#src/sim/consensus/faults.ts';
 import type { SimRaftGroup } from '#src/sim/consensus/group.ts';
 import type { PeerMessageDelivery } from '#src/sim/consensus/network.ts';

@@ -4,10 +4,10 @@
  * read must return at least the newest revision that any client knew before the read began, and each revision must have
  * the text that was written with it.
  */
-import type { ClientLoadSpec, ExperimentRunEnding, ExperimentWorld } from '#src/lab/experiment.ts';
-import { createWaitingClients, generateLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
-import type { ExperimentLinks } from '#src/lab/links.ts';
-import { RequestLog } from '#src/lab/request-log.ts';
+import type { ClientLoadSpec, ExperimentRunEnding, ExperimentWorld } from '#src/lab/measurement/experiment.ts';
+import { createWaitingClients, generateLoadRequests, type LoadRequest } from '#src/lab/measurement/chance.ts';
+import type { ExperimentLinks } from '#src/lab/measurement/links.ts';
+import { RequestLog } from '#src/lab/measurement/request-log.ts';
 import { keyedReadOptions } from '#src/sim/cores/host.ts';
 import { VOTERS_MAX } from '#src/consensus/raft/configuration.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
@@ -15,7 +15,7 @@ import { isFault } from '#src/base/fault.ts';
 import { decodeTextValue, encodeTextValue } from '#src/sim/consensus/clients.ts';
 import type { RaftGroupProcess } from '#src/sim/consensus/group-state.ts';
 import type { SimRaftGroup } from '#src/sim/consensus/group.ts';
-import type { TimelineRequest } from '#src/lab/timeline-data.ts';
+import type { TimelineRequest } from '#src/lab/measurement/timeline-data.ts';
 import { countRunCheck } from '#src/sim/run-checks.ts';
 
 /** The time after which a client stops retrying a request. */

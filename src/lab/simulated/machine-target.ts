@@ -1,6 +1,6 @@
 /** The primitives of faults that the tiers `consensus` and `nodes` share: those of simulated machines and their links. */
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import type { ExperimentLinks } from '#src/lab/links.ts';
+import type { ExperimentLinks } from '#src/lab/measurement/links.ts';
 import type { SimNodeClock } from '#src/sim/clock.ts';
 import type { SimCluster } from '#src/sim/cluster.ts';
 import type { SimDisk } from '#src/sim/disk.ts';

@@ -3,15 +3,15 @@
  * and consensus together. All per-event checks of the nodes tier run here too.
  * Read next: nodes/cluster.ts (the nodes), nodes/workloads.ts, run.ts (the same for consensus alone).
  */
-import { generateTimedFaults, type TimedFault, timedFaultsAsText } from '#src/lab/chance.ts';
+import { generateTimedFaults, type TimedFault, timedFaultsAsText } from '#src/lab/measurement/chance.ts';
 import {
   type ExperimentRun,
   type ExperimentRunEnding,
   type ExperimentRunOutcome,
   hasRequests,
-} from '#src/lab/experiment.ts';
-import { measureFaults } from '#src/lab/fault-measures.ts';
-import { buildRunTimeline } from '#src/lab/run-timeline.ts';
+} from '#src/lab/measurement/experiment.ts';
+import { measureFaults } from '#src/lab/measurement/fault-measures.ts';
+import { buildRunTimeline } from '#src/lab/measurement/run-timeline.ts';
 import { MeasuredStory } from '#src/lab/story/measured-story.ts';
 import type { SimCluster } from '#src/sim/cluster.ts';
 import { describePlayedFault, FaultInjector } from '#src/sim/fault-injector.ts';

@@ -1,9 +1,9 @@
 /** Plays one run of a measurement on its simulated tier, or shrinks it. */
-import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import { outcomeOfThrownError } from '#src/lab/failed-runs.ts';
-import { shrinkFailingRun } from '#src/lab/shrink.ts';
+import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
+import { outcomeOfThrownError } from '#src/lab/measurement/failed-runs.ts';
+import { shrinkFailingRun } from '#src/lab/measurement/shrink.ts';
 import type { RunObserver } from './observed-group.ts';
-import type { ShrunkFailingRun } from '#src/lab/results.ts';
+import type { ShrunkFailingRun } from '#src/lab/measurement/results.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { createDeterministicRunner } from '#src/sim/deterministic-code.ts';
 import type { SimulatedRunPorts } from './ports.ts';

@@ -1,7 +1,7 @@
 /**
  * Runs an experiment in the consensus tier: the real replicas of one group, under conditions that depend only on the
  * seed. All checks of the simulator run after every event.
- * Read next: load.ts, faults.ts; src/lab/chance.ts (the conditions).
+ * Read next: load.ts, faults.ts; src/lab/measurement/chance.ts (the conditions).
  */
 import {
   generateTimedFaults,
@@ -9,11 +9,16 @@ import {
   generateLoadRequests,
   type TimedFault,
   timedFaultsAsText,
-} from '#src/lab/chance.ts';
-import type { ExperimentRun, ExperimentRunEnding, ExperimentRunOutcome, ExperimentWorld } from '#src/lab/experiment.ts';
-import { measureFaults } from '#src/lab/fault-measures.ts';
-import { ExperimentLinks } from '#src/lab/links.ts';
-import { buildRunTimeline } from '#src/lab/run-timeline.ts';
+} from '#src/lab/measurement/chance.ts';
+import type {
+  ExperimentRun,
+  ExperimentRunEnding,
+  ExperimentRunOutcome,
+  ExperimentWorld,
+} from '#src/lab/measurement/experiment.ts';
+import { measureFaults } from '#src/lab/measurement/fault-measures.ts';
+import { ExperimentLinks } from '#src/lab/measurement/links.ts';
+import { buildRunTimeline } from '#src/lab/measurement/run-timeline.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { walSegmentBytesDefault } from '#src/consensus/wal/wal.ts';

@@ -1,8 +1,12 @@
 /**
  * Tests an experiment variant with the simulator's random faults, and finds the smallest test case in which it fails.
  */
-import { type ExperimentRun, type ExperimentRunOutcome, replicaSettingsOfVariant } from '#src/lab/experiment.ts';
-import type { ShrunkFailingRun } from '#src/lab/results.ts';
+import {
+  type ExperimentRun,
+  type ExperimentRunOutcome,
+  replicaSettingsOfVariant,
+} from '#src/lab/measurement/experiment.ts';
+import type { ShrunkFailingRun } from '#src/lab/measurement/results.ts';
 import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { type ConsensusSimCase, type ConsensusSimResult, randomConsensusSimCase } from '#src/sim/consensus/run.ts';
 import { shrinkConsensusCase } from '#src/sim/consensus/shrink.ts';

@@ -4,9 +4,9 @@
  * Read next: sites/sites.ts (the clusters), nodes-run.ts (the same for one cluster).
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { generateTimedFaults, type TimedFault, timedFaultsAsText } from '#src/lab/chance.ts';
-import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import { measureFaults } from '#src/lab/fault-measures.ts';
+import { generateTimedFaults, type TimedFault, timedFaultsAsText } from '#src/lab/measurement/chance.ts';
+import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
+import { measureFaults } from '#src/lab/measurement/fault-measures.ts';
 import { FaultInjector } from '#src/sim/fault-injector.ts';
 import type { SimNode } from '#src/sim/node.ts';
 import { FederationInvariantChecks } from '#src/sim/sites/rules.ts';

@@ -4,7 +4,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { RecordedCall, RecordedStep } from '#src/base/recorded-steps.ts';
 import { StepRecorder } from '#src/node/step-recorder.ts';
-import type { ExperimentRunOutcome, LabVariant } from '#src/lab/experiment.ts';
+import type { ExperimentRunOutcome, LabVariant } from '#src/lab/measurement/experiment.ts';
 import type { ExperimentApi } from './experiment-api.ts';
 import { CausalRecords } from '#src/lab/waterfall/causes.ts';
 import { createWaitDivider } from '#src/lab/waterfall/waits.ts';

@@ -1,6 +1,6 @@
 /** A story as the workload of a measurement on whole nodes, simulated or real: takes its steps in turn, and times each. */
 import { assert, Fault } from '#src/base/fault.ts';
-import type { ExperimentRunOutcome, ExperimentWorld, MeasuredStorySpec } from '#src/lab/experiment.ts';
+import type { ExperimentRunOutcome, ExperimentWorld, MeasuredStorySpec } from '#src/lab/measurement/experiment.ts';
 import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';
 import { type StepOf, type StoryStep, titleOfObject, titleOfStep, whatWaitLacks } from '#src/sim/story/steps.ts';
 import { CONVERGING_KINDS, findUnconverged } from './convergence.ts';

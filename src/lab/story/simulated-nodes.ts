@@ -1,6 +1,6 @@
 /** A story's cluster in the simulator: three servers, and an agent with its real kubelet for each of the story's nodes. */
 import { Fault } from '#src/base/fault.ts';
-import { readExperiment } from '#src/lab/read.ts';
+import { readExperiment } from '#src/lab/measurement/read.ts';
 import { ExperimentCluster } from '#src/lab/simulated/nodes/cluster.ts';
 import { createNodeFaultTarget } from '#src/lab/simulated/nodes/faults.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';

@@ -1,7 +1,7 @@
 /** Shows waterfalls: as figures of the report, and as a table for a terminal. Pure. */
 import { type Drawing, type DrawingColour, type DrawingShape, estimateTextWidth } from '../drawing.ts';
-import { axisTicks } from '../plots.ts';
-import { disqualifyingOutcome, type ExperimentResults, formatMeasurement } from '../results.ts';
+import { axisTicks } from '#src/lab/measurement/plots.ts';
+import { disqualifyingOutcome, type ExperimentResults, formatMeasurement } from '#src/lab/measurement/results.ts';
 import { WAIT_KINDS, waitedMs, type WaitKind, type Waterfall, waterfallMs, type WaterfallWait } from './waterfall.ts';
 
 const WIDTH = 760;

@@ -1,7 +1,7 @@
 /** Cumulative distributions of one measure, a line for each variant. */
 import type { JSX } from 'preact';
-import { cumulativeSeries, seriesColour, seriesDashPattern } from '#src/lab/plots.ts';
-import { formatMeasurement } from '#src/lab/results.ts';
+import { cumulativeSeries, seriesColour, seriesDashPattern } from '#src/lab/measurement/plots.ts';
+import { formatMeasurement } from '#src/lab/measurement/results.ts';
 
 const SIZE = { width: 420, height: 190, left: 38, bottom: 24, top: 8, right: 12 };
 const PARTS = [0, 0.5, 0.9, 1];

@@ -8,7 +8,7 @@ import { NoticeBox } from '../parts/notice.tsx';
 import { ObservableValue, useObservableValue } from '../parts/store.ts';
 import { TextWithCommands } from '../object/why.tsx';
 import { parseLabFiles, type OpenedLabFile, type LabResultsView } from './opened.ts';
-import { EXPERIMENT_MEASURES } from '#src/lab/measures.ts';
+import { EXPERIMENT_MEASURES } from '#src/lab/measurement/measures.ts';
 import { StatusBadge } from '../parts/state.tsx';
 import { DistributionChart, LegendLineSample } from './distribution.tsx';
 import { DataTable } from '../parts/table.tsx';

@@ -1,14 +1,14 @@
 /** Reads the files of the laboratory: results of experiments, and traces of runs (docs/laboratory.md). Pure. */
-import { judgeMeasurement } from '#src/lab/measurement-verdict.ts';
-import { mergeExperimentResults } from '#src/lab/merge.ts';
+import { judgeMeasurement } from '#src/lab/measurement/verdict.ts';
+import { mergeExperimentResults } from '#src/lab/measurement/merge.ts';
 import {
   reportedMeasures,
   measuredOutcomesOf,
   allMeasureValues,
   disqualifyingOutcome,
   type ExperimentResults,
-} from '#src/lab/results.ts';
-import { experimentResultRows, pairedDifferenceRows } from '#src/lab/text.ts';
+} from '#src/lab/measurement/results.ts';
+import { experimentResultRows, pairedDifferenceRows } from '#src/lab/measurement/text.ts';
 import type { RunTrace, TraceStep } from '#src/lab/trace.ts';
 import { formatVerdict } from '#src/lab/verdict/text.ts';
 

@@ -60,7 +60,7 @@ export const calmPeerNetworkQuality: PeerNetworkQuality = {
   chunkMs: 0.05,
 };
 
-/** Delays and losses that depend on the time alone, not on earlier messages (src/lab/chance.ts). */
+/** Delays and losses that depend on the time alone, not on earlier messages (src/lab/measurement/chance.ts). */
 export interface PeerLinkConditions {
   delayMs(from: number, to: number, nowMs: number): number;
   isLost(from: number, to: number, nowMs: number): boolean;

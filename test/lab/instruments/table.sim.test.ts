@@ -2,10 +2,10 @@
 import test from 'ava';
 import { requireLocalTargetSupport } from '#src/cli/lab/local.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
-import { ExperimentCampaign } from '#src/lab/campaign.ts';
-import { EXPERIMENT_FAULTS } from '#src/lab/experiment.ts';
-import type { ExperimentResults } from '#src/lab/results.ts';
-import { describeTargetLimits } from '#src/lab/target-limits.ts';
+import { ExperimentCampaign } from '#src/lab/measurement/campaign.ts';
+import { EXPERIMENT_FAULTS } from '#src/lab/measurement/experiment.ts';
+import type { ExperimentResults } from '#src/lab/measurement/results.ts';
+import { describeTargetLimits } from '#src/lab/measurement/target-limits.ts';
 import { reportPageOf } from '../reports.ts';
 import { assertActs, assertMeasures, type Column, COLUMNS, experimentOf, refusalOf, ROWS } from './table.ts';
 

@@ -7,11 +7,11 @@ import type { ExecutionContext } from 'ava';
 import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { worldAndVariantOf } from '#src/lab/campaign.ts';
-import type { Experiment, ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import { EXPERIMENT_MEASURES } from '#src/lab/measures.ts';
-import { measureValueOfRun } from '#src/lab/results.ts';
-import { experimentWarnings } from '#src/lab/text.ts';
+import { worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
+import type { Experiment, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
+import { EXPERIMENT_MEASURES } from '#src/lab/measurement/measures.ts';
+import { measureValueOfRun } from '#src/lab/measurement/results.ts';
+import { experimentWarnings } from '#src/lab/measurement/text.ts';
 
 const PATH = fileURLToPath(new URL('../../../cluster-config/experiments/table.yaml', import.meta.url));
 const PROBES = '../../test/lab/instruments/probes.ts';

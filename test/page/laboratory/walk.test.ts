@@ -7,7 +7,7 @@ import {
   memberStatesAtStep,
   traceStepForKey,
 } from '#src/page/laboratory/walk.ts';
-import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import type { ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
 import type { RunTrace, TracedMemberState } from '#src/lab/trace.ts';
 
 const outcome = (seed: number, failoverMs: number): ExperimentRunOutcome => ({

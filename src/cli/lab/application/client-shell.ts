@@ -10,7 +10,7 @@ import { signalUnlessGone } from '#src/drivers/system/process-identity.ts';
 import type { ClientCommandResult } from '#src/lab/application/testbed.ts';
 import type { LaunchedCluster } from '../../run/launch.cjs';
 import { quoteShellWord } from '../../usage.ts';
-import { SilentFailureTracer } from './silent-failures.ts';
+import { SilentFailureTracer } from '#src/lab/application/silent-failures.ts';
 
 const OUTPUT_CHARACTERS_MAX = 32 * 1024 * 1024;
 const SUMMARY_CHARACTERS_MAX = 200;

@@ -7,7 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
 import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
 import { parallelRunDirectory } from '../local-cluster.ts';
-import type { InitialClusterState } from './first-states.ts';
+import type { InitialClusterState } from '#src/lab/controllers/first-states.ts';
 import { createParallelRunLane, type ParallelRunLane, type ParallelRunLaneOptions } from './real-controller.ts';
 
 /**

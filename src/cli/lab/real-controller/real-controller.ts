@@ -11,7 +11,7 @@ import { relative } from 'node:path';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
 import type { ControllerLabTarget, ControllerTestbed, TestbedWatchEvent } from '#src/lab/controllers/stage.ts';
-import { createObjectNormalizer, type InitialClusterState } from './first-states.ts';
+import { createObjectNormalizer, type InitialClusterState } from '#src/lab/controllers/first-states.ts';
 import {
   ControllerInstances,
   createLabProxyCertificate,

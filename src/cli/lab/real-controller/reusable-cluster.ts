@@ -11,7 +11,7 @@ import { runningNodePid } from '../../local/processes.ts';
 import { LocalLabCluster } from '../local-cluster.ts';
 import { ClusterObjectCache, CRD_KIND } from './all-objects.ts';
 import { LabApiConnection } from './api-connection.ts';
-import type { InitialClusterState } from './first-states.ts';
+import type { InitialClusterState } from '#src/lab/controllers/first-states.ts';
 import type { LoadCompensatedClock } from './stage-time.ts';
 
 export const LAB_NODE_NAME = 'n1';

@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { createServerCache } from '#src/client/cache.ts';
 import type { Client, ObjectWatch, WatchEvent } from '#src/client/client.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import type { LabVariant } from '#src/lab/experiment.ts';
+import type { LabVariant } from '#src/lab/measurement/experiment.ts';
 import {
   type ControllerManager,
   type ControllerManagerSetup,

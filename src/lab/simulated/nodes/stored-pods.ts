@@ -1,7 +1,7 @@
 /** Counts the Pods in the store, to see what controllers with weaker guarantees create beyond what was asked for. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import type { ExperimentWorld } from '#src/lab/experiment.ts';
+import type { ExperimentWorld } from '#src/lab/measurement/experiment.ts';
 import type { SimNode } from '#src/sim/node.ts';
 
 const PODS_RANGE = { from: '/registry/core/pods/default/', to: '/registry/core/pods/default0' };

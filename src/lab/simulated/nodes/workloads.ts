@@ -1,6 +1,6 @@
 /** Starts what runs on the simulated nodes of a measurement: the Deployment of `pods`, or the manifests of a story. */
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { ExperimentRunOutcome, ExperimentWorld } from '#src/lab/experiment.ts';
+import type { ExperimentRunOutcome, ExperimentWorld } from '#src/lab/measurement/experiment.ts';
 import { type MeasuredStory, STORY_SETUP_MS } from '#src/lab/story/measured-story.ts';
 import { runStoryContainers } from '#src/lab/story/simulated-containers.ts';
 import { provisionVolumes, taintServers } from '#src/lab/story/worker-nodes.ts';

@@ -21,13 +21,13 @@ import {
   hasRequests,
 } from './experiment.ts';
 import { FieldEffects } from './field-effects.ts';
-import { type YamlField, YamlSource } from './fields.ts';
+import { type YamlField, YamlSource } from '#src/lab/fields.ts';
 import { EXPERIMENT_MEASURES } from './measures.ts';
 import { DELAY_MS_MAX, locatedFile, readNetwork } from './read-network.ts';
 import { faultsOfTier, type LabCapabilities, rejectOtherSimTierFields } from './tiers.ts';
 import { rejectWhatCannotAct } from './variant-limits.ts';
 import { FITTED_WORK_COSTS, type WorkCosts } from '#src/sim/work-costs.ts';
-import { readAcceptedCauses } from './verdict/accept.ts';
+import { readAcceptedCauses } from '#src/lab/verdict/accept.ts';
 
 const MEMBERS_MAX = 9;
 const AGENTS_MAX = 20;

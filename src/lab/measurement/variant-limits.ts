@@ -4,7 +4,7 @@
  */
 import { type Experiment, type LabVariant, worldOfVariant, type ExperimentWorld } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
-import type { YamlField } from './fields.ts';
+import type { YamlField } from '#src/lab/fields.ts';
 
 const FAULTS_THAT_CORES_LACK: Partial<Record<InjectedFaultKind, string>> = {
   transfer: 'a core cannot hand leadership over',

@@ -5,7 +5,7 @@
  * Only some attempts are traced, since the trace can change what a command captures with `2>&1`. Only the last comparison
  * is shown, since the arguments of other commands may be passwords.
  */
-import type { ClientCommandResult } from '#src/lab/application/testbed.ts';
+import type { ClientCommandResult } from './testbed.ts';
 
 /** One of this many silent failures is traced. */
 const TRACE_PERIOD_RUNS = 4;

@@ -1,7 +1,7 @@
 /** The capabilities of the code under test, and which fields of an experiment's file belong to which tier. */
 import { EXPERIMENT_FAULTS, type ExperimentWorld, type MeasuredStorySpec } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
-import type { YamlField } from './fields.ts';
+import type { YamlField } from '#src/lab/fields.ts';
 
 type Tier = ExperimentWorld['tier'];
 

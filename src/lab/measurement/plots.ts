@@ -5,7 +5,7 @@ import {
   type DrawingPoint,
   type DrawingShape,
   estimateTextWidth,
-} from './drawing.ts';
+} from '#src/lab/drawing.ts';
 import { formatMeasurement } from './results.ts';
 import { type ConfidenceInterval, quantileOfSorted, sortAscending } from './statistics.ts';
 

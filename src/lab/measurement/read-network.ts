@@ -7,7 +7,7 @@ import {
   type ExperimentNetworkSpec,
   type ExperimentWorld,
 } from './experiment.ts';
-import type { YamlField } from './fields.ts';
+import type { YamlField } from '#src/lab/fields.ts';
 import { quantileOfSorted } from './statistics.ts';
 import type { LabCapabilities } from './tiers.ts';
 

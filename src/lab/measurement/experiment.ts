@@ -11,7 +11,7 @@ import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { RunCheckCounts } from '#src/sim/run-checks.ts';
 import type { StepOf, StoryStep } from '#src/sim/story/steps.ts';
 import type { RunTimeline } from './timeline-data.ts';
-import type { Waterfall } from './waterfall/waterfall.ts';
+import type { Waterfall } from '#src/lab/waterfall/waterfall.ts';
 import type { WorkCosts } from '#src/sim/work-costs.ts';
 
 /** The conditions that are the same for every variant of a seed. Times are virtual milliseconds since the load began. */

@@ -12,7 +12,7 @@ import {
   measuredOutcomesOf,
 } from './results.ts';
 import { experimentWarnings } from './text.ts';
-import { decideVerdict, type LabEvidence, type LabFinding, type LabVerdict } from './verdict/verdict.ts';
+import { decideVerdict, type LabEvidence, type LabFinding, type LabVerdict } from '#src/lab/verdict/verdict.ts';
 
 export const judgeMeasurement = (results: ExperimentResults): LabVerdict =>
   decideVerdict(measurementEvidenceOf(results), results.experiment.accept);

@@ -1,5 +1,5 @@
 /** Finds the fields that have no effect in any variant. One is enough, since variants share the fields at the top. Pure. */
-import type { YamlField } from './fields.ts';
+import type { YamlField } from '#src/lab/fields.ts';
 
 export class FieldEffects {
   readonly #fields = new Map<unknown, { field: YamlField; acts: boolean; whyNot: string }>();

@@ -1,6 +1,6 @@
 /** Draws the results of a measurement, for its HTML report and for papers. Pure. */
 import { DURATION_UNITS_MS } from '#src/base/durations.ts';
-import { type Drawing, escapeMarkup, renderSvg } from './drawing.ts';
+import { type Drawing, escapeMarkup, renderSvg } from '#src/lab/drawing.ts';
 import { EXPERIMENT_MEASURES, factorAxisLabel, measureAxisLabel } from './measures.ts';
 import {
   cumulativeSeries,
@@ -21,9 +21,9 @@ import {
   type ExperimentResults,
 } from './results.ts';
 import { type LabVariant, worldOfVariant } from './experiment.ts';
-import { drawTimeline } from './timeline.ts';
-import { renderTextBox } from './verdict/html.ts';
-import { waterfallFigures } from './waterfall/figure.ts';
+import { drawTimeline } from '#src/lab/timeline.ts';
+import { renderTextBox } from '#src/lab/verdict/html.ts';
+import { waterfallFigures } from '#src/lab/waterfall/figure.ts';
 
 /** Returns the figures and tables of the HTML report, which follow its verdict. */
 export function renderMeasurementSections(results: ExperimentResults): string[] {

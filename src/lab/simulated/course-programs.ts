@@ -2,7 +2,7 @@
  * Anonymous programs with a planted bug, for course exercises: `program-7-B` is the second program of seed 7.
  * Experiments list them under `mutations`, and only the code that executes a run learns which bug each has.
  */
-import type { ExperimentRun } from '#src/lab/experiment.ts';
+import type { ExperimentRun } from '#src/lab/measurement/experiment.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { createPrng } from '#src/sim/random.ts';
 

@@ -1,7 +1,7 @@
-/** Adds up the results of many seeds and prints the totals. */
+/** Adds up the results of many seeds and puts the totals into words. */
 import { fnvStep } from '#src/base/fnv1a.ts';
-import type { ExaminedSeed } from '#src/lab/simulated/seed-evidence.ts';
-import type { SimOptions } from './options.ts';
+import type { ExaminedSeed } from './seed-evidence.ts';
+import type { SimOptions } from './seed-options.ts';
 
 export interface SimSeedOutcome extends ExaminedSeed {
   failed: boolean;
