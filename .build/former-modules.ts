@@ -143,6 +143,7 @@ export const RENAMED_MODULES: Readonly<Record<string, readonly string[]>> = {
   'src/cli/commands/status-tunnels.ts': ['src/cli/commands/status-network.ts'],
   'src/kubelet/figures.ts': ['src/kubelet/metric-values.ts'],
   'src/lab/lab.ts': ['campaign', 'read', 'report'].map((name) => `src/lab/measurement/${name}.ts`),
+  'src/lab/read.ts': ['src/lab/measurement/read.ts', 'src/lab/measurement/read-world.ts'],
   'src/lab/sim/lab/rollouts.ts': ['src/lab/simulated/deployment.ts'],
   'src/node/settings/setting-values.ts': ['src/node/settings/setting-row.ts'],
   'src/server/apiserver/carried.ts': ['src/server/apiserver/agent-requests.ts'],

@@ -5,7 +5,7 @@
 import { type ExperimentWorld, worldOfVariant } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import { DEFAULT_NETWORK } from './read-network.ts';
-import { DEFAULT_SYNC_MS } from './read.ts';
+import { DEFAULT_SYNC_MS } from './read-world.ts';
 import type { ExperimentResults } from './results.ts';
 
 /** The processor use, in per cent, above which requests on real nodes mostly wait for a core. */

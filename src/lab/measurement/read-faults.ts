@@ -1,0 +1,108 @@
+/** Reads the list `faults` of a measurement. */
+import type { YamlField } from '#src/lab/fields.ts';
+import { LEADER_FAULTS } from '#src/sim/fault-injector.ts';
+import { EXPERIMENT_FAULTS, type ExperimentWorld, type FaultTimelineEntry } from './experiment.ts';
+import type { FieldEffects } from './field-effects.ts';
+import { faultsOfTier, type LabCapabilities } from './tiers.ts';
+
+export const MEASUREMENT_MS_MAX = 24 * 3_600_000;
+/** The default duration of a fault. */
+const LASTS_MS = 1000;
+
+const FAULTS_WITH_OPTION: Record<'for' | 'by' | 'loss' | 'restart', readonly string[]> = {
+  for: EXPERIMENT_FAULTS.filter((kind) => kind !== 'clock-jump' && kind !== 'transfer' && kind !== 'remove'),
+  by: ['slow-link', 'slow-disk', 'clock-jump'],
+  loss: ['lossy-link'],
+  restart: ['hung-disk'],
+};
+
+/** Reads one fault: `kill: leader`, or `draw: [kill, pause]` with `whom`, and its times. */
+export function readMeasurementFault(
+  field: YamlField,
+  own: readonly string[],
+  {
+    tier,
+    subject,
+    durationMs,
+    effects,
+  }: { tier: ExperimentWorld['tier']; subject: LabCapabilities; durationMs: number; effects: FieldEffects },
+): FaultTimelineEntry {
+  const members = tier === 'federation' ? own : ['leader', 'follower', ...own];
+  const fault = field.fields(['at', 'every', 'for', 'by', 'loss', 'restart', 'draw', 'whom', ...EXPERIMENT_FAULTS]);
+  const named = EXPERIMENT_FAULTS.filter((kind) => fault[kind].isGiven);
+  const drawn = fault.draw.items().map((kind) => kind.choice(EXPERIMENT_FAULTS, 'kill'));
+  if (named.length + (drawn.length > 0 ? 1 : 0) !== 1)
+    field.fail(
+      `needs one fault, as 'kill: leader', or 'draw: [kill, pause]'; there are ${EXPERIMENT_FAULTS.join(', ')}`,
+    );
+  const possible = faultsOfTier(tier, subject);
+  const foreign = `is no fault of 'tier: ${tier}', which has ${possible.join(', ')}`;
+  for (const one of named) if (!possible.includes(one)) fault[one].refuse(foreign);
+  for (const one of drawn) if (!possible.includes(one)) fault.draw.fail(`has '${one}', which ${foreign}`);
+  const [kind] = named;
+  const kinds = kind === undefined ? drawn : [kind];
+  const whom = kind === undefined ? fault.whom : fault[kind];
+  const names = kinds.includes('bridge') ? ['any', ...own] : ['any', 'all', ...members];
+  const groups = kind === 'split' ? groupsOf(whom, own) : [];
+  const victims = kind === 'split' ? [] : whom.items().map((one) => one.choice(names, 'any'));
+  if (drawn.includes('split'))
+    field.fail("cannot draw 'split', which names groups; draw 'bridge', or write it as 'split: …'");
+  if (kinds.includes('bridge') && whom.isGiven && victims.length !== 1)
+    whom.fail(`is ${whom.told}; it must name one, which reaches all others`);
+  if (kind === 'cut' && victims.length !== 2)
+    whom.fail(`is ${whom.told}; it must name two, as [${members.slice(0, 2).join(', ')}]`);
+  if (drawn.includes('cut') && victims.length < 2 && victims[0] !== 'all')
+    fault.draw.noteIdle("has 'cut', which cuts nothing unless 'whom' names two");
+  const everyMs = fault.every.isGiven ? fault.every.duration(1000, { minMs: 1, maxMs: MEASUREMENT_MS_MAX }) : undefined;
+  // The default duration of a periodic fault is shortened, because a fault as long as its period would leave no room to
+  // randomize its start.
+  const lastsMs = everyMs !== undefined && everyMs <= LASTS_MS ? everyMs / 2 : LASTS_MS;
+  // Only crashes read it. Saved results of 'consensus' have it for every kind, and `lab compare` needs equal worlds.
+  const mayAwait = tier === 'consensus' || kinds.includes('kill') || kinds.includes('power');
+  const awaitsSuccessor = mayAwait && !fault.for.isGiven && victims.includes('leader');
+  const lossy = kinds.includes('lossy-link');
+  if (lossy && kinds.some((one) => FAULTS_WITH_OPTION.by.includes(one)))
+    fault.draw.fail("cannot mix 'lossy-link' with a fault that takes 'by'; give each an entry of its own");
+  if (kind !== undefined && LEADER_FAULTS.includes(kind) && victims.some((one) => one !== 'leader' && one !== 'any'))
+    whom.noteIdle(`always hits the leader; write '${kind}: leader'`);
+  for (const option of ['for', 'by', 'loss', 'restart'] as const) {
+    const takers = FAULTS_WITH_OPTION[option];
+    effects.note(
+      fault[option],
+      kinds.some((one) => takers.includes(one)),
+      `is not for ${kinds.join(' or ')}, only for ${takers.join(', ')}; leave it out`,
+    );
+  }
+  effects.note(fault.whom, kind === undefined, `is only for 'draw'; '${kind}' names its victims itself`);
+  const restarts = fault.restart.isGiven ? fault.restart.flag() : undefined;
+  const atMs = fault.at.duration(0, { maxMs: MEASUREMENT_MS_MAX });
+  const isInTime = atMs < durationMs && atMs + (everyMs ?? 0) <= durationMs;
+  effects.note(
+    field,
+    isInTime,
+    `never happens: a run is over after ${durationMs} ms; lower 'at' or 'every', or raise 'duration'`,
+  );
+  return {
+    kinds,
+    victims: victims.length > 0 ? victims : ['any'],
+    ...(groups.length > 0 ? { groups } : {}),
+    atMs,
+    ...(everyMs === undefined ? {} : { everyMs }),
+    lastsMs: fault.for.duration(lastsMs, { maxMs: MEASUREMENT_MS_MAX }),
+    ...(awaitsSuccessor && { awaitsSuccessor }),
+    ...(restarts !== undefined && { restarts }),
+    amount: lossy ? fault.loss.number(0.5, { min: 0, max: 1 }) : fault.by.duration(100, { maxMs: MEASUREMENT_MS_MAX }),
+  };
+}
+
+/**
+ * Reads groups such as `[n1 n2, n2 n3]`. Members can reach each other if they share a group; a member in no group is
+ * isolated.
+ */
+function groupsOf(field: YamlField, names: readonly string[]): string[][] {
+  const groups = field.items().map((group) => group.words());
+  const unknown = groups.flat().find((name) => !names.includes(name));
+  if (unknown !== undefined || groups.length === 0)
+    field.fail(`is ${field.told}; it must list groups of ${names.join(', ')}, as [n1 n2, n2 n3]`);
+  return groups;
+}

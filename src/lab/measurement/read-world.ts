@@ -1,0 +1,231 @@
+/** Reads the conditions of a measurement's runs: members, network, load, Pods, faults and times. */
+import type { YamlField } from '#src/lab/fields.ts';
+import { FITTED_WORK_COSTS, type WorkCosts } from '#src/sim/work-costs.ts';
+import { agentNames, EXPERIMENT_RUN_REQUESTS_MAX, memberOrSiteNames } from './chance.ts';
+import {
+  type ClientLoadSpec,
+  type ExperimentSiteSpec,
+  type ExperimentWorld,
+  type LabVariant,
+  type SchedulerWorkloadSpec,
+  hasRequests,
+} from './experiment.ts';
+import type { FieldEffects } from './field-effects.ts';
+import { MEASUREMENT_MS_MAX, readMeasurementFault } from './read-faults.ts';
+import { DELAY_MS_MAX, locatedFile, readNetwork } from './read-network.ts';
+import type { LabCapabilities } from './tiers.ts';
+
+const MEMBERS_MAX = 9;
+const AGENTS_MAX = 20;
+export const DEFAULT_SYNC_MS = 0.5;
+const DEFAULT_DURATION_MS = 10_000;
+const WARMUP_MS_MIN = 1000;
+
+/**
+ * The fields that describe an experiment's simulated conditions. Each can be varied, and so can their subfields, such
+ * as `network.delay`.
+ */
+export const EXPERIMENT_WORLD_FIELDS = [
+  'members',
+  'agents',
+  'places',
+  'leader',
+  'sites',
+  'pods',
+  'setup',
+  'story',
+  'workload',
+  'network',
+  'disk',
+  'work',
+  'load',
+  'faults',
+  'warmup',
+  'duration',
+] as const;
+export type ExperimentWorldFields = Record<(typeof EXPERIMENT_WORLD_FIELDS)[number], YamlField>;
+
+export function readExperimentWorld(
+  top: ExperimentWorldFields,
+  {
+    tier,
+    variants,
+    subject,
+    isPlayed,
+    effects,
+  }: {
+    tier: ExperimentWorld['tier'];
+    variants: readonly LabVariant[];
+    subject: LabCapabilities;
+    isPlayed: boolean;
+    effects: FieldEffects;
+  },
+): ExperimentWorld {
+  const members = top.members.number(3, { min: 1, max: MEMBERS_MAX, whole: true });
+  const sites = tier === 'federation' ? { sites: readSites(top.sites) } : {};
+  const names = memberOrSiteNames({ members, ...sites });
+  const agents = top.agents.number(0, { min: 0, max: AGENTS_MAX, whole: true });
+  const nodes = [...names, ...agentNames({ agents })];
+  const work = workOf(top.work);
+  const durationMs = top.duration.duration(DEFAULT_DURATION_MS, { minMs: 1, maxMs: MEASUREMENT_MS_MAX });
+  const story = top.setup.isGiven || top.story.isGiven ? subject.readStory?.(top) : undefined;
+  if (story !== undefined && top.pods.hasFields)
+    top.pods.refuse("is the built-in workload, which 'setup' and 'story' replace; leave it out");
+  const world: ExperimentWorld = {
+    tier,
+    ...(story && { story }),
+    pods: podsOf(top.pods, tier),
+    members,
+    ...(agents > 0 && { agents }),
+    ...(top.leader.isGiven ? { leader: top.leader.choice(names, names[0] ?? 'n1') } : {}),
+    ...(tier === 'scheduler' ? { workload: workloadOf(top.workload, subject, effects) } : {}),
+    ...sites,
+    network: readNetwork(top, { names: nodes, tier, subject, isPlayed }),
+    disk: { syncMs: top.disk.fields(['sync']).sync.duration(DEFAULT_SYNC_MS, { maxMs: 60_000 }) },
+    ...(work && { work }),
+    load: loadOf(top.load, names, effects),
+    faults: top.faults
+      .items()
+      .map((field) => readMeasurementFault(field, nodes, { tier, subject, durationMs, effects })),
+    warmupMs: top.warmup.duration(warmupFor(variants), { maxMs: MEASUREMENT_MS_MAX }),
+    durationMs,
+  };
+  // In the tier `nodes`, it also names the member that gets the writes of the workload.
+  const via = top.load.entries().get('via');
+  if (via !== undefined)
+    effects.note(
+      via,
+      tier === 'nodes' || hasRequests(world.load),
+      "is for requests, and there are none; set 'writesPerSecond'",
+    );
+  const requests = ((world.load.writesPerSecond + world.load.readsPerSecond) * world.durationMs) / 1000;
+  if (requests > EXPERIMENT_RUN_REQUESTS_MAX)
+    top.load.fail(
+      `makes ${Math.round(requests)} requests in ${world.durationMs} ms; a run has at most ${EXPERIMENT_RUN_REQUESTS_MAX}`,
+    );
+  const { writers = 0, readers = 0, thinkMs = 1 } = world.load.clients ?? {};
+  const waiting = Math.round(((writers + readers) * world.durationMs) / thinkMs);
+  if (waiting > EXPERIMENT_RUN_REQUESTS_MAX)
+    top.load.fail(
+      `lets its clients make up to ${waiting} requests; a run has at most ${EXPERIMENT_RUN_REQUESTS_MAX}: raise 'think', or shorten 'duration'`,
+    );
+  return world;
+}
+
+function workloadOf(field: YamlField, subject: LabCapabilities, effects: FieldEffects): SchedulerWorkloadSpec {
+  const { pods, nodes, order, ask } = field.fields(['pods', 'nodes', 'order', 'ask']);
+  const file = (one: YamlField): string => locatedFile(one, subject) ?? '';
+  if (pods.isGiven !== nodes.isGiven)
+    field.fail("needs both files, 'pods' and 'nodes', or neither: then they are drawn");
+  const chosen = order.choice(['arrival', 'random'], pods.isGiven ? 'arrival' : 'random');
+  effects.note(ask, chosen === 'random', "is only for 'order: random'; leave it out");
+  return {
+    ...(pods.isGiven ? { pods: file(pods) } : {}),
+    ...(nodes.isGiven ? { nodes: file(nodes) } : {}),
+    order: chosen,
+    ask: ask.number(1, { min: 0.01, max: 10 }),
+  };
+}
+
+function podsOf(field: YamlField, tier: ExperimentWorld['tier']): ExperimentWorld['pods'] {
+  const { replicas, cpu, quota, rollouts, starts, burst, waterfall } = field.fields([
+    'replicas',
+    'cpu',
+    'quota',
+    'rollouts',
+    'starts',
+    'burst',
+    'waterfall',
+  ]);
+  for (const one of [quota, rollouts, starts, burst, waterfall])
+    if (one.isGiven && tier === 'federation') one.refuse("belongs to 'tier: nodes'");
+  if (burst.isGiven && !starts.isGiven) burst.fail("is the number of Pods that each start adds; set 'pods.starts' too");
+  if (waterfall.flag() && !starts.isGiven && !rollouts.isGiven)
+    waterfall.fail("follows the Pods of a change, and there is none; set 'pods.starts' or 'pods.rollouts' too");
+  const count = replicas.number(6, { min: 1, max: 500, whole: true });
+  return {
+    replicas: count,
+    cpu: cpu.number(100, { min: 0, max: 64_000, whole: true }),
+    ...(quota.isGiven ? { quota: quota.number(count, { min: count, max: 10_000, whole: true }) } : {}),
+    ...(rollouts.isGiven ? { rollouts: rollouts.number(0, { min: 0, max: 1000, whole: true }) } : {}),
+    ...(starts.isGiven ? { starts: starts.number(0, { min: 0, max: 1000, whole: true }) } : {}),
+    ...(burst.isGiven ? { burst: burst.number(1, { min: 1, max: 500, whole: true }) } : {}),
+    ...(waterfall.flag() ? { waterfall: true } : {}),
+  };
+}
+
+/** Reads `none`, `fitted`, or costs such as `{ message: 50us }`; those that are left out are the fitted ones. */
+function workOf(field: YamlField): WorkCosts | undefined {
+  if (!field.hasFields) return field.choice(['none', 'fitted'], 'none') === 'none' ? undefined : FITTED_WORK_COSTS;
+  const { message, kilobyte, request } = field.fields(['message', 'kilobyte', 'request']);
+  return {
+    messageMs: message.duration(FITTED_WORK_COSTS.messageMs, { maxMs: 1000 }),
+    kilobyteMs: kilobyte.duration(FITTED_WORK_COSTS.kilobyteMs, { maxMs: 1000 }),
+    requestMs: request.duration(FITTED_WORK_COSTS.requestMs, { maxMs: 1000 }),
+  };
+}
+
+/** Returns a warm-up time that is long enough for the first election of the slowest variant. */
+function warmupFor(variants: readonly LabVariant[]): number {
+  return Math.max(WARMUP_MS_MIN, ...variants.map(({ settings }) => 6 * Number(settings['electionMs'] ?? 0)));
+}
+
+const WAITING_CLIENTS_MAX = 1000;
+
+function loadOf(field: YamlField, names: readonly string[], effects: FieldEffects): ClientLoadSpec {
+  const load = field.fields([
+    'writesPerSecond',
+    'readsPerSecond',
+    'reads',
+    'valueBytes',
+    'keys',
+    'writers',
+    'readers',
+    'think',
+    'via',
+  ]);
+  const count = { min: 0, max: WAITING_CLIENTS_MAX, whole: true };
+  const writers = load.writers.number(0, count);
+  const readers = load.readers.number(0, count);
+  const thinkMs = load.think.duration(1, { minMs: 0.1, maxMs: DELAY_MS_MAX });
+  if (load.think.isGiven && !load.writers.isGiven && !load.readers.isGiven)
+    load.think.refuse("is the pause of 'writers' and 'readers', and there are none");
+  const rate = { min: 0, max: 100_000 };
+  const writesPerSecond = load.writesPerSecond.number(0, rate);
+  const readsPerSecond = load.readsPerSecond.number(0, rate);
+  const writes = writesPerSecond + writers > 0;
+  const reads = readsPerSecond + readers > 0;
+  effects.note(load.reads, reads, "is for reads, and there are none; set 'readsPerSecond' or 'readers'");
+  effects.note(load.valueBytes, writes, "is for writes, and there are none; set 'writesPerSecond' or 'writers'");
+  effects.note(load.keys, writes || reads, "is for requests, and there are none; set 'writesPerSecond'");
+  return {
+    writesPerSecond,
+    readsPerSecond,
+    reads: load.reads.choice(['linearizable', 'local'], 'linearizable'),
+    valueBytes: load.valueBytes.number(100, { min: 0, max: 1_000_000, whole: true }),
+    keys: load.keys.number(10, { min: 1, max: 10_000, whole: true }),
+    ...(writers + readers > 0 && { clients: { writers, readers, thinkMs } }),
+    ...(load.via.isGiven && { via: load.via.choice(names, 'n1') }),
+  };
+}
+
+const SITES_MAX = 7;
+const NODES_MAX = 5;
+const NAME = /^[a-z][a-z0-9]{0,20}$/;
+const DEFAULT: readonly ExperimentSiteSpec[] = ['amsterdam', 'berlin', 'cairo'].map((name) => ({ name, nodes: 1 }));
+
+/**
+ * Reads the sites of a federation experiment: each cluster's name and number of nodes, as in `{ amsterdam: 3, berlin: 1
+ * }`.
+ */
+function readSites(field: YamlField): readonly ExperimentSiteSpec[] {
+  if (!field.isGiven) return DEFAULT;
+  const sites = [...field.entries()].map(([name, nodes]) => {
+    if (!NAME.test(name) || name === 'any' || name === 'all')
+      nodes.refuse('is no name of a site: up to 21 small letters and digits, and neither any nor all');
+    return { name, nodes: nodes.number(1, { min: 1, max: NODES_MAX, whole: true }) };
+  });
+  if (sites.length < 2 || sites.length > SITES_MAX)
+    field.fail(`has ${sites.length} sites; a federation of an experiment has 2 to ${SITES_MAX}`);
+  return sites;
+}
