@@ -105,6 +105,7 @@ const MOVES: readonly (readonly [present: string, former: string])[] = [
   ['src/lab/simulated/course-programs.ts', 'src/cli/lab/programs.ts'],
   ['src/lab/simulated/seed-options.ts', 'src/cli/sim/options.ts'],
   ['src/lab/simulated/seed-totals.ts', 'src/cli/sim/totals.ts'],
+  ['src/lab/simulated/mutants.ts', 'src/cli/sim/mutants.ts'],
   ['src/lab/exhaustive/safeguards.ts', 'src/cli/sim/exhaustive.ts'],
   ['src/lab/application/silent-failures.ts', 'src/cli/lab/application/silent-failures.ts'],
   ['src/lab/controllers/first-states.ts', 'src/cli/lab/real-controller/first-states.ts'],

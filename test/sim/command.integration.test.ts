@@ -6,9 +6,8 @@ import { join } from 'node:path';
 import { mock } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { findPlantedBugs } from '#src/cli/sim/mutants.ts';
 import { playToSimVerdict, type PrintLine } from '#src/cli/sim/sim-verdict.ts';
-import { SIM_FLAGS, simCommand } from '#src/cli/sim/sim.ts';
+import { huntWithRandomRuns, SIM_FLAGS, simCommand } from '#src/cli/sim/sim.ts';
 import { readFlags } from '#src/cli/usage.ts';
 import { isLong } from './seeds.ts';
 
@@ -102,11 +101,11 @@ test.serial('a seed of the federation names what it has checked', async (t) => {
 test.serial(
   'planted bugs that the time did not suffice for are not judged, with the documented exit code',
   async (t) => {
-    const hunt = (print: PrintLine) => findPlantedBugs({ minutes: 0, seed: 1, only: ['no-dedup'], print });
+    const hunt = (print: PrintLine) => huntWithRandomRuns({ minutes: 0, seed: 1, print });
     const { mock: log } = mock.method(console, 'log', () => undefined);
     t.teardown(() => log.restore());
     t.is(await playToSimVerdict(readFlags(['--mutants'], SIM_FLAGS), hunt), 1);
-    t.regex(String(log.calls.at(-1)!.arguments[0]), /^\? sim --mutants: not judged: 0 of 1 mutants found/);
+    t.regex(String(log.calls.at(-1)!.arguments[0]), /^\? sim --mutants: not judged: 0 of \d+ mutants found/);
   },
 );
 

@@ -7,10 +7,10 @@ import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { unrefClock } from '#src/drivers/clock.ts';
-import { failedRunOutcome, isAcceptedFailure, outcomeOfThrownError } from '#src/lab/measurement/failed-runs.ts';
+import { failedRunOutcome, outcomeOfThrownError } from '#src/lab/measurement/failed-runs.ts';
 import type { RoleLogRecord } from '#src/lab/measurement/leadership-history.ts';
-import { worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
 import { type LocalRunPorts, playLocalRun } from '#src/lab/local/run.ts';
+import { playLocalTurns, type StartedLocalCluster } from '#src/lab/local/turns.ts';
 import { sharedStepClockMs } from '#src/host/step-file.ts';
 import { LocalLoad } from './local-load.ts';
 import { measureLocalWaterfalls } from './local-waterfall.ts';
@@ -32,7 +32,6 @@ import { readAdminCredentials } from '../local/admin.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { KUBERNETES_DEFAULT_TIMINGS, parseNodeTimingSettings } from '#src/node/settings/times.ts';
 import { recordHistory } from './history.ts';
-import { withTimelineOfFirstSeed } from '#src/lab/measurement/run-timeline.ts';
 
 const DAY_MS = 24 * 3_600_000;
 
@@ -85,13 +84,9 @@ function simulatorOnlyFieldOf(
   return Object.entries(isGiven).find(([, is]) => is)?.[0];
 }
 
-/** The number of runs that could not be played after which a variant is abandoned. */
-const STARTS_FAILED_MAX = 2;
-
 /**
- * Executes the runs on real nodes. The variants alternate, first to last for one seed and last to first for the next,
- * so that a busy period on the machine affects all of them. `onEarlyEnd` receives a function that stops the nodes,
- * after which the outcomes so far are returned.
+ * Executes the runs on real nodes. `onEarlyEnd` receives a function that stops the nodes, after which the outcomes so far
+ * are returned.
  */
 export async function runExperimentLocally(
   experiment: Experiment,
@@ -111,9 +106,7 @@ export async function runExperimentLocally(
   },
 ): Promise<ExperimentRunOutcome[]> {
   requireLocalTargetSupport(experiment);
-  const { variants, seeds } = experiment;
   const outcomes: ExperimentRunOutcome[] = [];
-  const given = new Set<string>();
   let cluster: LocalLabCluster | undefined;
   const { promise: ended, resolve: end } = Promise.withResolvers<'ended'>();
   onEarlyEnd(() => {
@@ -126,45 +119,21 @@ export async function runExperimentLocally(
       },
     );
   });
-  const turns = Array.from({ length: seeds.count }, (_, i) =>
-    (i % 2 === 0 ? variants : variants.toReversed()).map((variant) => ({ variant, seed: seeds.first + i })),
-  ).flat();
-  const record = (outcome: ExperimentRunOutcome): void => {
-    outcomes.push(outcome);
-    const { variant, ending } = outcome;
-    if (ending === 'measured' || isAcceptedFailure(experiment, outcome)) return;
-    const alike = outcomes.filter((one) => one.variant === variant && one.ending === ending);
-    if (ending !== 'not-started' || alike.length >= STARTS_FAILED_MAX) given.add(variant);
+  const replaceCluster = async (first: ExperimentRun): Promise<StartedLocalCluster | ExperimentRunOutcome> => {
+    await cluster?.down();
+    const started = await startFor(first, { data, port, note }, (made) => (cluster = made));
+    if ('ending' in started) return started;
+    return {
+      play(run) {
+        note(`${run.variant.name}: seed ${run.seed}`);
+        return playLocalRun(run, portsOf(started, run, history));
+      },
+      brokenRule: () => brokenRuleIn(started),
+      faultLapse: () => started.faultLapse(),
+    };
   };
   const play = async (): Promise<void> => {
-    let playing: LabVariant | undefined;
-    for (const { variant, seed } of turns) {
-      if (given.has(variant.name)) continue;
-      const run = { ...worldAndVariantOf(experiment, variant), seed };
-      if (playing !== variant) {
-        await cluster?.down();
-        playing = undefined;
-        const started = await startFor(run, { data, port, note }, (made) => (cluster = made));
-        if ('ending' in started) {
-          record(started);
-          continue;
-        }
-        playing = variant;
-      }
-      if (cluster === undefined) continue;
-      note(`${variant.name}: seed ${seed}`);
-      const outcome = await playLocalRun(run, portsOf(cluster, run, history)).catch((error: unknown) =>
-        outcomeOfThrownError(run, error),
-      );
-      const broken = brokenRuleIn(cluster);
-      const lapse = cluster.faultLapse();
-      if (broken !== undefined) record(failedRunOutcome(run, 'broken-rule', broken));
-      // A violation counts under any faults, and a measurement does not.
-      else if (lapse !== undefined && outcome.ending !== 'unsafe') record(failedRunOutcome(run, 'not-started', lapse));
-      else record(withTimelineOfFirstSeed(outcome, experiment));
-      // The next seed then gets a new cluster.
-      if (outcomes.at(-1)!.ending !== 'measured' || run.world.story !== undefined) playing = undefined;
-    }
+    for await (const outcome of playLocalTurns(experiment, replaceCluster)) outcomes.push(outcome);
   };
   try {
     await Promise.race([play(), ended]);

@@ -1,16 +1,12 @@
-/**
- * Executes an experiment's runs on all cores, with one worker process per core. A worker that stops sending heartbeats
- * is replaced.
- */
+/** The worker processes of a measurement, one for each core. A worker that stops sending heartbeats is killed. */
 import { fork } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { errorMessageOf } from '#src/base/fault.ts';
 import type { ExperimentCampaign } from '#src/lab/measurement/campaign.ts';
 import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
-import { failedRunOutcome } from '#src/lab/measurement/failed-runs.ts';
 import type { ShrunkFailingRun } from '#src/lab/measurement/results.ts';
+import { type LabWorker, playCampaignInPool } from '#src/lab/measurement/worker-pool.ts';
 import { claimCompileCacheDirectory } from '#src/host/compile-cache.js';
 
 /**
@@ -18,15 +14,6 @@ import { claimCompileCacheDirectory } from '#src/host/compile-cache.js';
  * user-written rule never returns.
  */
 const SILENCE_MS_MAX = 20_000;
-
-/**
- * The number of runs after which a worker is replaced. It reloads the experiment's modules for each run, and Node never frees
- * them.
- */
-const READINGS_MAX = 500;
-
-/** How often a run is begun whose worker dies, as under a limit of memory. Runs repeat exactly, so nothing is lost. */
-const ATTEMPTS_MAX = 3;
 
 const POLL_MS = 200;
 /** The length of a tick in /proc (USER_HZ). */
@@ -61,18 +48,20 @@ interface Answer {
 }
 
 /** A child process that executes one run after another. */
-class Worker {
+class Worker implements LabWorker {
   readonly #child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), {
     serialization: 'advanced',
     env: { NODE_COMPILE_CACHE: claimCompileCacheDirectory(), ...process.env },
   });
   readonly #silenceMs: number;
+  readonly #spent: LabWorkerPoolOptions['spent'];
   #waiting: { answer: (answer: Answer) => void; gone: (why: string) => void } | undefined;
   #timer: NodeJS.Timeout | undefined;
   isSilent = false;
   readonly #isReady: Promise<void>;
 
-  constructor(silenceMs: number) {
+  constructor(silenceMs: number, spent?: LabWorkerPoolOptions['spent']) {
+    this.#spent = spent;
     this.#silenceMs = silenceMs;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#isReady = promise;
@@ -104,11 +93,12 @@ class Worker {
     }
   }
 
-  cpuMs(): number {
-    return cpuMsOf(this.#child.pid);
+  async play(run: ExperimentRun): Promise<ExperimentRunOutcome> {
+    return (await this.ask(run, false)).outcome!;
   }
 
   end(): void {
+    this.#spent?.(cpuMsOf(this.#child.pid));
     if (this.#child.connected) this.#child.disconnect();
   }
 
@@ -133,40 +123,8 @@ export async function runCampaignOnWorkers(
   campaign: ExperimentCampaign,
   options: LabWorkerPoolOptions = {},
 ): Promise<void> {
-  const { silenceMs = SILENCE_MS_MAX, progress = () => undefined } = options;
-  const count = Math.min(options.count ?? availableParallelism(), Math.max(1, campaign.total));
-  const work = async (): Promise<void> => {
-    let worker: Worker | undefined;
-    let readings = 0;
-    const end = (): void => {
-      if (worker !== undefined) options.spent?.(worker.cpuMs());
-      worker?.end();
-      worker = undefined;
-      readings = 0;
-    };
-    const play = async (run: ExperimentRun, attempt = 1): Promise<ExperimentRunOutcome> => {
-      const asked = (worker ??= new Worker(silenceMs));
-      try {
-        return (await asked.ask(run, false)).outcome!;
-      } catch (error) {
-        worker = undefined;
-        const why = errorMessageOf(error);
-        const { rules, core, policy, lifecycle } = run.variant;
-        if (asked.isSilent && (rules ?? core ?? policy ?? lifecycle) !== undefined)
-          return failedRunOutcome(run, 'hung', `${why}: a rule does not return`);
-        if (attempt < ATTEMPTS_MAX) return await play(run, attempt + 1);
-        return failedRunOutcome(run, 'not-started', `${why}, in ${attempt} attempts; fewer --workers need less memory`);
-      }
-    };
-    for (let run = campaign.next(); run !== undefined; run = campaign.next()) {
-      campaign.done(await play(run));
-      progress();
-      if ((run.variant.rules ?? run.variant.policy ?? run.variant.lifecycle) !== undefined) readings += 1;
-      if (readings >= READINGS_MAX) end();
-    }
-    end();
-  };
-  await Promise.all(Array.from({ length: count }, work));
+  const { silenceMs = SILENCE_MS_MAX, count = availableParallelism(), progress, spent } = options;
+  await playCampaignInPool(campaign, { count, progress, startWorker: () => new Worker(silenceMs, spent) });
 }
 
 /**

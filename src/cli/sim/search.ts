@@ -7,8 +7,9 @@ import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { tellCounterexample } from '#src/lab/exhaustive/exhaustive.ts';
-import { describeChartCoverage, evidenceOfSearch, modelOfWorld } from '#src/lab/exhaustive/search-evidence.ts';
-import { evidenceOfMutants, findingsOfMissedMarks } from '#src/lab/simulated/seed-evidence.ts';
+import { searchForMutants } from '#src/lab/exhaustive/mutants.ts';
+import { describeChartCoverage, evidenceOfSearch } from '#src/lab/exhaustive/search-evidence.ts';
+import { findingsOfMissedMarks } from '#src/lab/simulated/seed-evidence.ts';
 import { isExperimentMistake } from '#src/lab/verdict/mistakes.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
@@ -381,48 +382,15 @@ async function replayFile(path: string, flags: ParsedFlags): Promise<number> {
   });
 }
 
-/**
- * Plants each known bug in turn, and searches for it in the simulated worlds in which it can be planted. A bug counts as
- * found only if both the steps that found it and the same search pass without it.
- */
 async function huntMutants(
   names: readonly string[],
-  { seed, seconds, print }: { seed: number; seconds: number; print: PrintLine },
+  options: { seed: number; seconds: number; print: PrintLine },
 ): Promise<SimResult> {
-  const search = async (worlds: SearchableSimWorld[], limit: number): Promise<SimCounterexample | undefined> => {
-    const options = { seed, seconds: limit, usedSeconds: usedCpuSeconds, between: () => setImmediate() };
-    // The mistakes of a world with a graph are all within reach of its small setups.
-    const isExhaustive = worlds.every(({ graph }) => graph !== undefined);
-    return (await (isExhaustive ? searchSimWorldsExhaustively : searchSimWorldsByCoverage)(worlds, options)).finding;
-  };
-  /** For each list of worlds, the seconds for which the search has passed without a planted bug. */
-  const passedSeconds = new Map<string, number>();
-  const failureWithoutBug = async (worlds: string[], finding: SimCounterexample, took: number) => {
-    const { broken } = await describeSimCase(await SIM_SEARCH_WORLDS[finding.world]!.load({}), finding);
-    if (broken !== undefined || took <= (passedSeconds.get(worlds.join()) ?? 0)) return broken;
-    // Twice the time covers the same steps, although processor times vary.
-    const other = await search(await loaded(worlds, {}), Math.min(seconds, 2 * took));
-    if (other === undefined) passedSeconds.set(worlds.join(), took);
-    return other?.broken;
-  };
-  const table = [];
-  const unplanted: LabFinding[] = [];
-  const models: string[] = [];
-  for (const mutation of mutationsOf(names)) {
-    const able = simWorldsSupporting({ mutation }).filter((name) => names.includes(name));
-    const worlds = await loaded(able, { mutation });
-    const beganSeconds = usedCpuSeconds();
-    const finding = await search(worlds, seconds);
-    const took = usedCpuSeconds() - beganSeconds;
-    const plain = finding && (await failureWithoutBug(able, finding, took));
-    const found = finding !== undefined && plain === undefined;
-    const what = plain ? `fails without the mistake: ${plain.message}` : (finding?.broken.message ?? 'not found');
-    if (plain) unplanted.push({ cause: plain.rule, message: `the search for ${mutation} ${what}` });
-    models.push(...able.map(modelOfWorld));
-    table.push({ mutation, found, seconds: took, world: finding?.world, violation: what });
-    print(
-      `${found ? '✔' : '✘'} ${mutation.padEnd(34)} ${took.toFixed(1).padStart(6)} s  ${(finding?.world ?? '').padEnd(10)} ${what.split('\n')[0]!.slice(0, 90)}`,
-    );
-  }
-  return { evidence: evidenceOfMutants(table, { unplanted, models }), saved: table };
+  const mutants = mutationsOf(names).map((mutation) => ({
+    mutation,
+    able: simWorldsSupporting({ mutation }).filter((name) => names.includes(name)),
+  }));
+  const ports = { load: loaded, usedSeconds: usedCpuSeconds, between: () => setImmediate() };
+  const { evidence, table } = await searchForMutants(mutants, { ...options, ...ports });
+  return { evidence, saved: table };
 }

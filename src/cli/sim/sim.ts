@@ -17,12 +17,17 @@ import { missedCoverageMarks } from '#src/sim/state-checks.ts';
 import { VERDICT_FLAGS } from '../lab/verdict-writer.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { readChoiceFlag, readIntegerFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
-import { replayConsensusCaseFile, runConsensusSimulation, shrinkFirstFailingSeed } from './consensus.ts';
+import {
+  replayConsensusCaseFile,
+  runConsensusCase,
+  runConsensusSimulation,
+  shrinkFirstFailingSeed,
+} from './consensus.ts';
 import { parseConsensusCoreChoice } from './cores.ts';
 import { runAsyncSimulation, runFullNodeSimulation } from './event-loop.ts';
-import { findPlantedBugs } from './mutants.ts';
+import { findPlantedBugs } from '#src/lab/simulated/mutants.ts';
 import { SIM_TIERS, type SimOptions } from '#src/lab/simulated/seed-options.ts';
-import { hasSimSearchFlags, SIM_SEARCH_FLAGS, simSearchCommand } from './search.ts';
+import { hasSimSearchFlags, SIM_SEARCH_FLAGS, simSearchCommand, usedCpuSeconds } from './search.ts';
 import { playToSimVerdict, type PrintLine, type SimResult } from './sim-verdict.ts';
 import {
   addSeedToSimTotals,
@@ -112,10 +117,20 @@ export async function simCommand(args: string[]): Promise<number> {
   const most = minutes > 0 && shrink !== true ? 2 ** 31 : 1;
   const count = readIntegerFlag(flags, 'seeds', most, { min: 1, max: 2 ** 31 });
   return playToSimVerdict(flags, (print) => {
-    if (mutants === true) return findPlantedBugs({ minutes: minutes || 10, seed, print });
+    if (mutants === true) return huntWithRandomRuns({ minutes: minutes || 10, seed, print });
     if (shrink === true) return shrinkFirstFailingSeed({ first: seed, count }, wanted, print);
     return runSeeds(flags, { wanted, seed, count, minutes, print });
   });
+}
+
+export async function huntWithRandomRuns(options: {
+  minutes: number;
+  seed: number;
+  print: PrintLine;
+}): Promise<SimResult> {
+  const ports = { runConsensusCase, nowMs: () => performance.now(), cpuMs: () => 1000 * usedCpuSeconds() };
+  const { evidence, table } = await findPlantedBugs({ ...options, ports });
+  return { evidence, saved: table, exitsAsFailed: table.some(({ found }) => !found) };
 }
 
 async function runSeeds(

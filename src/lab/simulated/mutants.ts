@@ -1,11 +1,10 @@
 /** `kontiki sim --mutants`: plants each known bug in turn and measures how long the simulator needs to find it. */
 import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
-import { evidenceOfMutants } from '#src/lab/simulated/seed-evidence.ts';
+import { evidenceOfMutants, type SimEvidence } from './seed-evidence.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import { randomConsensusSimCase } from '#src/sim/consensus/run.ts';
 import type { FaultProfile } from '#src/sim/faults.ts';
-import { runConsensusCase } from './consensus.ts';
-import type { PrintLine, SimResult } from './sim-verdict.ts';
+import type { SimulatedRunPorts } from './ports.ts';
 
 interface MutantFound {
   mutation: ReplicaPlantedBug;
@@ -28,25 +27,26 @@ export async function findPlantedBugs(options: {
   /** The real-time budget for all planted bugs together. */
   minutes: number;
   seed: number;
-  only?: readonly ReplicaPlantedBug[];
-  print: PrintLine;
-}): Promise<SimResult> {
-  const { minutes, seed, print, only = REPLICA_PLANTED_BUGS } = options;
+  print: (line: string) => void;
+  /** `cpuMs` is processor time, so that the result does not depend on how busy the machine is. */
+  ports: Pick<SimulatedRunPorts, 'runConsensusCase' | 'nowMs'> & { cpuMs(): number };
+}): Promise<{ evidence: SimEvidence; table: MutantFound[] }> {
+  const { minutes, seed, print, ports } = options;
   const table: MutantFound[] = [];
   const unplanted: LabFinding[] = [];
   const models = new Set<string>();
-  const endMs = performance.now() + minutes * 60_000;
+  const endMs = ports.nowMs() + minutes * 60_000;
   // Give each planted bug a short time slice in turn, so that a bug that is hard to find does not use up the time for
   // the other bugs.
-  const waiting = new Map(only.map((mutation) => [mutation, { at: seed, seconds: 0 }]));
+  const waiting = new Map(REPLICA_PLANTED_BUGS.map((mutation) => [mutation, { at: seed, seconds: 0 }]));
   const shareMs = 3000;
-  while (waiting.size > 0 && performance.now() < endMs) {
+  while (waiting.size > 0 && ports.nowMs() < endMs) {
     for (const [mutation, spent] of waiting) {
-      const startedMs = cpuMs();
+      const startedMs = ports.cpuMs();
       let found: MutantFound | undefined;
-      while (found === undefined && cpuMs() - startedMs < shareMs && performance.now() < endMs) {
+      while (found === undefined && ports.cpuMs() - startedMs < shareMs && ports.nowMs() < endMs) {
         const profile: FaultProfile = spent.at % 3 === 0 ? 'flaky' : 'hostile';
-        const { violations, models: own } = await runConsensusCase(
+        const { violations, models: own } = await ports.runConsensusCase(
           randomConsensusSimCase({ seed: spent.at, profile, safetyMs: huntMs, mutations: [mutation] }),
         );
         for (const name of own) models.add(name);
@@ -54,7 +54,7 @@ export async function findPlantedBugs(options: {
         const [first] = violations;
         if (first === undefined) continue;
         // Rerun without the planted bug: a seed that still fails has found a real bug.
-        const { violations: baseline } = await runConsensusCase(
+        const { violations: baseline } = await ports.runConsensusCase(
           randomConsensusSimCase({ seed: spent.at - 1, profile, safetyMs: huntMs }),
         );
         if (baseline[0] !== undefined) {
@@ -67,10 +67,10 @@ export async function findPlantedBugs(options: {
         }
         const violation = `${first.kind}: ${first.message.split('\n')[0]?.slice(0, messageLength)}`;
         const seeds = spent.at - seed;
-        const seconds = spent.seconds + (cpuMs() - startedMs) / 1000;
+        const seconds = spent.seconds + (ports.cpuMs() - startedMs) / 1000;
         found = { mutation, found: true, seeds, seconds, seed: spent.at - 1, profile, violation };
       }
-      spent.seconds += (cpuMs() - startedMs) / 1000;
+      spent.seconds += (ports.cpuMs() - startedMs) / 1000;
       if (found === undefined) continue;
       waiting.delete(mutation);
       table.push(found);
@@ -90,14 +90,7 @@ export async function findPlantedBugs(options: {
     table.push(missed);
     print(rowOf(missed));
   }
-  const evidence = evidenceOfMutants(table, { unplanted, models: [...models] });
-  return { evidence, saved: table, exitsAsFailed: waiting.size > 0 };
-}
-
-/** Processor time of this process, so that the result does not depend on how busy the machine is. */
-function cpuMs(): number {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1000;
+  return { evidence: evidenceOfMutants(table, { unplanted, models: [...models] }), table };
 }
 
 function rowOf({ mutation, found, seeds, seconds, seed, profile, violation }: MutantFound): string {
