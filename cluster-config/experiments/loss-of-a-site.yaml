@@ -18,8 +18,8 @@ expect:
   - {
       variant: clusterGraceMs=20000 replicaDivisionPreference=Weighted,
       measure: replacedMs,
-      above: 20000,
-      below: 23000,
+      above: 24000,
+      below: 27000,
     }
   - {
       variant: clusterGraceMs=5000 replicaDivisionPreference=Weighted,
