@@ -26,9 +26,8 @@ const FINDINGS: Record<string, RegExp> = {
   'actors/eager.yaml': /^✘ an eager rollout: /m,
   // It expects the built-in Raft to send a candidate its missing entries. That could make two leaders, so the next release dropped it.
   'one-reaches-all.yaml of 6e15595e': /^✘ .*today: max unansweredMs is \d+, expected below 5000/m,
-  // 0.7.0 has corrected these figures, and gives the same: followers of `core: kontiki` timed out too soon, and sites lacked the warm-up.
+  // Corrections of the simulator have changed these figures, and 0.7.0 gives the same (a1e082f20, 0688df1eb, f26c17839).
   'published/shorter-timeouts.yaml of 51ee9c0b': /^✘ .*mean failoverMs is 1485, expected below 1400/m,
-  'published/shorter-timeouts.yaml of 676d08fa': /^✘ .*mean failoverMs is 1485, expected below 1400/m,
   'loss-of-a-site.yaml of 51ee9c0b': /^✘ .*mean replacedMs is 25403, expected below 23000/m,
 };
 /** These need containers or a real cluster, so they are only read. The end-to-end tests play their present versions. */
