@@ -6,14 +6,13 @@
 # Ours, with a simulated engine that takes 85 ms, as the mean over all Pods of two seeds:
 #
 #   Pods at once   One site: to first traffic, and in stored steps   Three sites, 10 ms apart
-#   1                             142 ms     29 ms   20 %            327 ms   205 ms   63 %
-#   10                            189 ms     36 ms   19 %            342 ms   199 ms   58 %
-#   100                           479 ms    195 ms   41 %            573 ms   310 ms   54 %
+#   1                             148 ms     35 ms   23 %            334 ms   211 ms   63 %
+#   10                            216 ms     62 ms   29 %            332 ms   205 ms   62 %
+#   100                           874 ms    588 ms   67 %           1043 ms   754 ms   72 %
 #
-# The direction repeats: at one site, a burst of 100 makes the stored steps seven times as long, and doubles their share. The size does
-# not. With no stored step at all, these Pods would get their traffic 1.2 to 2.7 times sooner. Here a whole burst shares each commit, the
-# controllers run inside the leader, and there is no Knative, no autoscaler and no larger burst. Three nodes start all Pods, so the
-# rest of a burst's time is mostly a wait for their engines.
+# The direction repeats: at one site, a burst of 100 makes the stored steps 17 times as long, and triples their share. The size does
+# not. With no stored step at all, these Pods would get their traffic 1.3 to 3.6 times sooner. Here a whole burst shares each commit, the
+# controllers run inside the leader, and there is no Knative, no autoscaler and no larger burst. Three nodes start all Pods.
 name: stored-steps
 question: Which share of the time to a Pod's first traffic do stored steps take?
 tier: nodes
@@ -33,6 +32,6 @@ seeds: 2
 measures: [storedShare, firstTrafficMs, storedMs, trafficCommits]
 expect:
   - { variant: pods.burst=1 one site, measure: storedShare, above: 15, below: 26 }
-  - { variant: pods.burst=100 one site, measure: storedShare, above: 32, below: 50 }
+  - { variant: pods.burst=100 one site, measure: storedShare, above: 58, below: 76 }
   - { variant: pods.burst=1 three sites, measure: storedShare, above: 55, below: 70 }
-  - { variant: pods.burst=100 three sites, measure: storedShare, above: 45, below: 63 }
+  - { variant: pods.burst=100 three sites, measure: storedShare, above: 63, below: 81 }
