@@ -1,6 +1,6 @@
 /** A fault gives the same figures on all simulated tiers that have it. Real nodes are in calibration.long.test.ts. */
 import test from 'ava';
-import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import type { ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
 import { FULL_NODE_SIM_FAULTS } from '#src/lab/simulated/nodes/faults.ts';
 import { playTrial } from './play.ts';
 
@@ -14,7 +14,7 @@ const CASES: [fault: string, least: number, most: number][] = [
   ['slow-link: n2, by: 50ms', 100, 115],
   ['slow-disk: all, by: 100ms', 100, 310],
   ['pause: n2', 800, 1100],
-  ['hung-disk: [n2, n3]', 800, 1100],
+  ['hung-disk: [n2, n3], restart: false', 800, 1100],
   ['full-disk: n3', 0, 30],
   ['isolate: n2', 800, 1600],
   ['deaf: n2', 800, 1600],

@@ -10,8 +10,8 @@ import { parseSingleYamlDocument } from '#src/base/yaml-document.ts';
 import { EXPERIMENT_CHARACTERS_MAX, topLevelFieldNames } from '#src/lab/fields.ts';
 import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';
 import { isApplicationExperiment } from '#src/lab/application/experiment.ts';
-import type { Experiment } from '#src/lab/experiment.ts';
-import { readExperiment } from '#src/lab/read.ts';
+import type { Experiment } from '#src/lab/measurement/experiment.ts';
+import { readExperiment } from '#src/lab/measurement/read.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import { FULL_NODE_SIM_FAULTS } from '#src/lab/simulated/nodes/faults.ts';
 import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
@@ -21,7 +21,7 @@ import { readSteps } from '#src/lab/story/read-steps.ts';
 import { SITE_FAULTS } from '#src/sim/sites/site-faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
-import { isCourseProgramName } from './programs.ts';
+import { isCourseProgramName } from '#src/lab/simulated/course-programs.ts';
 import { decodeText } from '#src/base/text.ts';
 import { readTextFile, manifestFilesIn } from '#src/host/user-files.ts';
 
@@ -112,8 +112,13 @@ export const EXPERIMENT_KINDS = {
 export function experimentKindOf(text: string): keyof typeof EXPERIMENT_KINDS {
   const fields = new Set(topLevelFieldNames(text));
   if (isApplicationExperiment(text)) return 'application';
-  if (fields.has('controller') || fields.has('finding')) return 'controller';
+  if (fields.has('controller') || fields.has('finding') || hasControllerInVariants(text)) return 'controller';
   return !fields.has('tier') && (fields.has('story') || fields.has('setup')) ? 'story' : 'measurement';
+}
+
+function hasControllerInVariants(text: string): boolean {
+  const variants = parseSingleYamlDocument(text, EXPERIMENT_CHARACTERS_MAX).document.get('variants');
+  return isMap(variants) && variants.items.some(({ value }) => isMap(value) && value.has('controller'));
 }
 
 export const storyFilesBeside = (path: string): StoryFiles => ({

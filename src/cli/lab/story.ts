@@ -4,7 +4,7 @@ import { STORY_TARGETS, type StoryTarget } from '#src/lab/story/engines.ts';
 import { readStories } from '#src/lab/story/read.ts';
 import { decideStoryVerdict, type StoryOutcome } from '#src/lab/story/verdict.ts';
 import { verdictOfError } from '#src/lab/verdict/mistakes.ts';
-import { type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
+import type { LabVerdict } from '#src/lab/verdict/verdict.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
 import { graphProgress, usedCpuSeconds, userModulesOf } from '../sim/search.ts';
 import { runWithWatchdog } from '../sim/watchdog.ts';
@@ -30,9 +30,9 @@ export async function storyCommand(path: string, flags: ParsedFlags, signal: Abo
   );
   const play = createStoryRunner({ target, flags, signal });
   const writer = await VerdictWriter.open(flags);
-  for (const { story, question } of stories) {
+  for (const { story, question, idleNotes } of stories) {
     if (question !== '') writer.print(`${question}\n`);
-    writer.add(await play(story));
+    writer.add(await play(story), idleNotes);
     if (signal.aborted) break;
   }
   return writer.finish({
@@ -68,9 +68,7 @@ export function createStoryRunner({ target, flags, signal }: StoryRunRequest) {
   return async (story: ActorStory, doubts: readonly string[] = []): Promise<LabVerdict> => {
     const startedMs = performance.now();
     try {
-      const outcome = await runWithWatchdog(userModulesOf({}, [story]), () => play(story), {
-        exitCode: OUTCOME_EXIT_CODES.mistake,
-      });
+      const outcome = await runWithWatchdog(userModulesOf({}, [story]), () => play(story));
       return decideStoryVerdict(
         story,
         { ...outcome, doubts: [...(outcome.doubts ?? []), ...doubts] },

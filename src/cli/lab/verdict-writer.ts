@@ -3,7 +3,7 @@ import { readTextFile } from '#src/host/user-files.ts';
 import { renderVerdictPage, type VerdictPage } from '#src/lab/verdict/html.ts';
 import { formatVerdictsAsJunit } from '#src/lab/verdict/junit.ts';
 import { formatVerdict } from '#src/lab/verdict/text.ts';
-import { type LabVerdict, OUTCOME_EXIT_CODES, worstOutcome } from '#src/lab/verdict/verdict.ts';
+import { type LabVerdict, OUTCOME_EXIT_CODES, type VerdictOutcome, worstOutcome } from '#src/lab/verdict/verdict.ts';
 import { type CommandOutput, resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { type ParsedFlags, quoteShellWord } from '../usage.ts';
@@ -16,9 +16,11 @@ export const VERDICT_FLAGS = {
   quiet: { type: 'boolean', meaning: 'do not show progress' },
 } as const;
 
-interface ExperimentReport extends VerdictPage {
+export interface ExperimentReport extends VerdictPage {
   /** Returns the engine's own fields of the JSON. */
   json?: () => object;
+  /** What `--json` gets in place of the verdicts: a case or a table, whose form programs rely on. With null it gets no file. */
+  saved?: object | null;
   /** The texts of the engine's own output flags. */
   texts?: Readonly<Record<string, () => string>>;
 }
@@ -43,32 +45,46 @@ export class VerdictWriter {
   };
 
   /** Prints the verdict at once, so that a full disk or a second Ctrl-C loses only the files. */
-  add(verdict: LabVerdict): void {
+  add(judged: LabVerdict, notes: readonly string[] = []): void {
+    const verdict = { ...judged, notes: [...notes, ...judged.notes] };
     this.#verdicts.push(verdict);
     this.print(`${formatVerdict(verdict).join('\n')}\n`);
   }
 
   /** Writes the files, and returns the exit code. A file that cannot be written is no finding, and no pass either. */
   async finish(report: ExperimentReport): Promise<number> {
+    const isWritten = await this.writeFiles(report);
+    return OUTCOME_EXIT_CODES[worstOutcome([this.#outcome(), isWritten ? 'passed' : 'not-judged'])];
+  }
+
+  /** Returns false if a file could not be written. */
+  writeFiles(report: ExperimentReport): Promise<boolean> {
     const verdicts = this.#verdicts;
-    const outcome = worstOutcome(verdicts.map((verdict) => verdict.outcome));
-    const isWritten = await writeCommandOutputs(this.#outputs, {
+    const { name, saved } = report;
+    const outputs = this.#outputs.filter(({ flag }) => flag !== 'json' || saved !== null);
+    return writeCommandOutputs(outputs, {
       ...report.texts,
-      json: () => `${JSON.stringify({ name: report.name, outcome, verdicts, ...report.json?.() })}\n`,
+      json: () => `${JSON.stringify(saved ?? { name, outcome: this.#outcome(), verdicts, ...report.json?.() })}\n`,
       junit: () => formatVerdictsAsJunit(verdicts),
       html: () => renderVerdictPage(verdicts, report),
     });
-    return OUTCOME_EXIT_CODES[isWritten ? outcome : worstOutcome([outcome, 'not-judged'])];
+  }
+
+  #outcome(): VerdictOutcome {
+    return worstOutcome(this.#verdicts.map(({ outcome }) => outcome));
   }
 }
 
-/** Returns the command that repeats this run without writing its reports, and the text of its file. */
-export function reportOfRun(path: string, { given = [] }: ParsedFlags): Pick<VerdictPage, 'again' | 'source'> {
-  const words = given.flatMap(({ name, value }) =>
+/** Returns the flags that repeat a run without writing its reports. */
+export const wordsOfRun = ({ given = [] }: ParsedFlags): string[] =>
+  given.flatMap(({ name, value }) =>
     name in VERDICT_FLAGS ? [] : [`--${name}`, ...(value === undefined ? [] : [value])],
   );
+
+/** Returns the command that repeats this run, and the text of its file. */
+export function reportOfRun(path: string, flags: ParsedFlags): Pick<VerdictPage, 'again' | 'source'> {
   return {
-    again: `${KONTIKI_INVOCATION} lab run ${[path, ...words].map(quoteShellWord).join(' ')}`,
+    again: `${KONTIKI_INVOCATION} lab run ${[path, ...wordsOfRun(flags)].map(quoteShellWord).join(' ')}`,
     source: readTextFile(path),
   };
 }

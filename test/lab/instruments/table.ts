@@ -1,17 +1,17 @@
 /**
  * One table of everything that an experiment's file can ask for, played in every column: on each tier, with a foreign
- * core, and on real nodes. In each cell the thing must act, or be refused.
+ * core, and on real nodes. In each cell the thing must act, be refused, or be named as having no effect.
  */
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
 import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { worldAndVariantOf } from '#src/lab/campaign.ts';
-import type { Experiment, ExperimentRunOutcome } from '#src/lab/experiment.ts';
-import { EXPERIMENT_MEASURES } from '#src/lab/measures.ts';
-import { measureValueOfRun } from '#src/lab/results.ts';
-import { experimentWarnings } from '#src/lab/text.ts';
+import { worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
+import type { Experiment, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
+import { EXPERIMENT_MEASURES } from '#src/lab/measurement/measures.ts';
+import { measureValueOfRun } from '#src/lab/measurement/results.ts';
+import { experimentWarnings } from '#src/lab/measurement/text.ts';
 
 const PATH = fileURLToPath(new URL('../../../cluster-config/experiments/table.yaml', import.meta.url));
 const PROBES = '../../test/lab/instruments/probes.ts';
@@ -189,6 +189,7 @@ export const ROWS: Row[] = [
   entryPart('faults.for', { kill: 'n1' }, '100ms', TIMED),
   entryPart('faults.by', { 'slow-link': 'n1' }, '10ms', TIMED),
   entryPart('faults.loss', { 'lossy-link': 'n1' }, 0.1, GROUPS),
+  entryPart('faults.restart', { 'hung-disk': 'n1' }, false, GROUPS),
   entryPart('faults.draw', { draw: ['kill'], whom: 'n1' }, ['isolate'], TIMED),
   entryPart('faults.whom', { draw: ['kill'], whom: 'n1' }, 'n2', TIMED),
   entryPart('network.links.between', { between: ['n1', 'n2'], delay: '9ms' }, ['n1', 'n3'], GROUPS),
@@ -262,11 +263,10 @@ function play(experiment: Experiment): Promise<ExperimentRunOutcome> {
 const notesOf = (experiment: Experiment, outcomes: ExperimentRunOutcome[]): string =>
   experimentWarnings({ experiment, outcomes, version: '', tookMs: 0, cases: {} }).join('\n');
 
-/** Returns why the column does not take the row, or '' if it does. */
+/** Returns why the column refuses the row or names it as having no effect, or '' if it takes it. */
 export function refusalOf(column: Column, { set }: Row): string {
   try {
-    experimentOf(COLUMNS[column], set);
-    return '';
+    return notesOf(experimentOf(COLUMNS[column], set), []).replaceAll(/^(?!! line ).*\n?/gm, '');
   } catch (error) {
     if (!isFault(error, 'LAB_FILE')) throw error;
     return errorMessageOf(error);

@@ -4,7 +4,7 @@
  */
 import { type Experiment, type LabVariant, worldOfVariant, type ExperimentWorld } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
-import type { YamlField } from './fields.ts';
+import type { YamlField } from '#src/lab/fields.ts';
 
 const FAULTS_THAT_CORES_LACK: Partial<Record<InjectedFaultKind, string>> = {
   transfer: 'a core cannot hand leadership over',
@@ -60,7 +60,7 @@ export function rejectWhatCannotAct(experiment: Experiment, top: Fields): void {
     for (const name of names) {
       const having = variants.filter((variant) => isSet(variant, name));
       if (having.length > 0 && !having.some((variant) => isMet(variant, worldOfVariant(experiment, variant))))
-        blamed.refuse(`has '${name}', which has an effect only with ${needs}`);
+        blamed.noteIdle(`has '${name}', which acts only with ${needs}`);
     }
   for (const variant of variants) {
     const world = worldOfVariant(experiment, variant);

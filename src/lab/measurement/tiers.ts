@@ -1,7 +1,7 @@
 /** The capabilities of the code under test, and which fields of an experiment's file belong to which tier. */
 import { EXPERIMENT_FAULTS, type ExperimentWorld, type MeasuredStorySpec } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
-import type { YamlField } from './fields.ts';
+import type { YamlField } from '#src/lab/fields.ts';
 
 type Tier = ExperimentWorld['tier'];
 
@@ -88,7 +88,11 @@ export function rejectOtherSimTierFields(
   ];
   for (const [name, field] of given) {
     const tiers = tiersOf(name);
-    if (tiers?.includes(tier) === false) field.refuse(`belongs to 'tier: ${tiers.join("' or 'tier: ")}'`);
+    if (tiers === undefined || tiers.includes(tier)) continue;
+    const why = `belongs to 'tier: ${tiers.join("' or 'tier: ")}'`;
+    // Releases have accepted these two in every tier.
+    if (name === 'warmup' || name === 'duration') field.noteIdle(why);
+    else field.refuse(why);
   }
 }
 

@@ -11,7 +11,7 @@ import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { RunCheckCounts } from '#src/sim/run-checks.ts';
 import type { StepOf, StoryStep } from '#src/sim/story/steps.ts';
 import type { RunTimeline } from './timeline-data.ts';
-import type { Waterfall } from './waterfall/waterfall.ts';
+import type { Waterfall } from '#src/lab/waterfall/waterfall.ts';
 import type { WorkCosts } from '#src/sim/work-costs.ts';
 
 /** The conditions that are the same for every variant of a seed. Times are virtual milliseconds since the load began. */
@@ -148,6 +148,8 @@ export interface FaultTimelineEntry {
   lastsMs: number;
   /** If true, a crashed leader stays down beyond `lastsMs` until another member leads, if the others are a majority. */
   awaitsSuccessor?: true;
+  /** Whether a `hung-disk` ends with a restart of its victim. The default is the target's. */
+  restarts?: boolean;
   /** The groups of a `split` fault: members can reach each other if they share a group. */
   groups?: readonly (readonly string[])[];
   /** The strength of the fault. Depending on the kind, it is in ms, a probability, or parts per million. */
@@ -278,6 +280,8 @@ export interface Experiment {
   expectations: ExperimentExpectation[];
   /** The causes of known findings. */
   accept?: string[];
+  /** The verdict's lines about fields without effect. */
+  idleNotes?: string[];
 }
 
 /** One run of an experiment: one variant with one seed. */

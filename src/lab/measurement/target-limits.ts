@@ -5,7 +5,7 @@
 import { type ExperimentWorld, worldOfVariant } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import { DEFAULT_NETWORK } from './read-network.ts';
-import { DEFAULT_SYNC_MS } from './read.ts';
+import { DEFAULT_SYNC_MS } from './read-world.ts';
 import type { ExperimentResults } from './results.ts';
 
 /** The processor use, in per cent, above which requests on real nodes mostly wait for a core. */
@@ -23,12 +23,20 @@ export function describeTargetLimits({ experiment, outcomes, origin }: Experimen
     worlds.some(({ tier }) => tier === 'consensus') &&
       has('lossy-link') &&
       'lossy-link drops messages in the simulator; on real nodes TCP repeats each loss after 200 ms, and all behind it waits',
+    worlds.some(({ faults }) => faults.some((one) => one.kinds.includes('hung-disk') && one.restarts === undefined)) &&
+      `hung-disk ends with a restart in the simulator, and without one on real nodes; 'restart: ${!isReal}' means the same on both`,
     isReal &&
       has('power') &&
       'power acts as kill on real nodes: links close at once, so the failover is sooner than in the simulator',
     isReal &&
       worlds.some(hasShortDelays) &&
       `real nodes add no delay below ${REAL_DELAY_MS_MIN} ms to a link or a sync, and round the others up to whole ms`,
+    isReal &&
+      worlds.some(({ work }) => work !== undefined) &&
+      "'work' has no effect on real nodes, whose work takes its real time",
+    isReal &&
+      (experiment.safety.count ?? 0) > 0 &&
+      "'safety' has no effect on real nodes, which get no random faults; play it with --target simulator",
     !isReal &&
       worlds.some(({ load, work }) => load.clients !== undefined && work === undefined) &&
       "work takes no time in the simulator, so real nodes answer waiting clients less often; 'work: fitted' changes that",

@@ -1,5 +1,5 @@
-/** Refuses the fields that have no effect in any variant. One is enough, since variants share the fields at the top. Pure. */
-import type { YamlField } from './fields.ts';
+/** Finds the fields that have no effect in any variant. One is enough, since variants share the fields at the top. Pure. */
+import type { YamlField } from '#src/lab/fields.ts';
 
 export class FieldEffects {
   readonly #fields = new Map<unknown, { field: YamlField; acts: boolean; whyNot: string }>();
@@ -9,7 +9,7 @@ export class FieldEffects {
       this.#fields.set(field.node, { field, acts, whyNot });
   }
 
-  refuseIdle(): void {
-    for (const { field, acts, whyNot } of this.#fields.values()) if (!acts) field.refuse(whyNot);
+  noteIdle(): void {
+    for (const { field, acts, whyNot } of this.#fields.values()) if (!acts) field.noteIdle(whyNot);
   }
 }

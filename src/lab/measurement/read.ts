@@ -1,0 +1,154 @@
+/**
+ * Reads a measurement's file (docs/laboratory.md), with the allowed values and the default of each field.
+ * Read next: read-world.ts, read-variants.ts, read-faults.ts.
+ */
+import { type YamlField, YamlSource } from '#src/lab/fields.ts';
+import { readAcceptedCauses } from '#src/lab/verdict/accept.ts';
+import { countSafetyRuns } from './campaign.ts';
+import {
+  EXPECTATION_STATISTICS,
+  type Experiment,
+  EXPERIMENT_TIERS,
+  type ExperimentExpectation,
+  type ExperimentWorld,
+  type LabVariant,
+  SAFETY_RUN_PROFILES,
+  SAFETY_RUN_TIERS,
+  type SafetyRunSpec,
+} from './experiment.ts';
+import { FieldEffects } from './field-effects.ts';
+import { EXPERIMENT_MEASURES } from './measures.ts';
+import { baseNameOf, readLabVariants, withVariedField } from './read-variants.ts';
+import { EXPERIMENT_WORLD_FIELDS, type ExperimentWorldFields, readExperimentWorld } from './read-world.ts';
+import { type LabCapabilities, rejectOtherSimTierFields } from './tiers.ts';
+import { rejectWhatCannotAct } from './variant-limits.ts';
+
+const SEEDS_MAX = 1_000_000;
+/**
+ * Invariants are asked about every stored state, and learn when all is at rest. A measurement has neither to offer: it
+ * ends at its `duration`, and the watches of all kinds would be load on the members whose times it measures.
+ */
+const WHY_NO_INVARIANTS =
+  'is not for a measurement, which never waits for rest, and whose figures would include the watches that feed them; ' +
+  "put 'setup', 'story' and 'invariants' in a file without 'tier', and play that with --target simulator or --target local";
+
+/** Parses an experiment's file. Faults: LAB_FILE, listing every error with its line. */
+export function readExperiment(path: string, text: string, subject: LabCapabilities): Experiment {
+  const source = new YamlSource(path, text);
+  const { root } = source;
+  root.entries().get('invariants')?.refuse(WHY_NO_INVARIANTS);
+  const top = (root.isMap ? root.without('invariants') : root).fields([
+    'name',
+    'question',
+    'tier',
+    ...EXPERIMENT_WORLD_FIELDS,
+    'settings',
+    'rules',
+    'core',
+    'policy',
+    'lifecycle',
+    'without',
+    'vary',
+    'variants',
+    'safety',
+    'seeds',
+    'measures',
+    'expect',
+    'accept',
+  ]);
+  const drafts = readLabVariants(top, subject);
+  const tier = top.tier.choice(EXPERIMENT_TIERS, 'consensus');
+  rejectOtherSimTierFields(top, tier, subject);
+  const plain = drafts.map(({ varied: _varied, ...variant }) => variant);
+  const effects = new FieldEffects();
+  const read = (fields: ExperimentWorldFields, isPlayed = true): ExperimentWorld =>
+    readExperimentWorld(fields, {
+      tier,
+      variants: plain,
+      subject,
+      isPlayed,
+      effects: isPlayed ? effects : new FieldEffects(),
+    });
+  const world = read(
+    top,
+    drafts.some(({ varied }) => varied.length === 0),
+  );
+  const variants = drafts.map(({ varied, ...variant }): LabVariant => {
+    if (varied.length === 0) return variant;
+    const own = varied.reduce<ExperimentWorldFields>(
+      (fields, [path, field]) => withVariedField(fields, path, field),
+      top,
+    );
+    return { ...variant, world: read(own) };
+  });
+  const experiment: Experiment = {
+    name: top.name.text(baseNameOf(path)),
+    question: top.question.text(''),
+    world,
+    variants,
+    safety: huntOf(top.safety, { tier, variants }),
+    seeds: seedsOf(top.seeds),
+    measures: top.measures.items().map((field) => measureOf(field)),
+    expectations: top.expect.items().map((field) => expectationOf(field, variants)),
+    accept: readAcceptedCauses(top.accept),
+  };
+  effects.noteIdle();
+  rejectWhatCannotAct(experiment, top);
+  source.end();
+  return { ...experiment, ...(source.idleNotes.size > 0 && { idleNotes: [...source.idleNotes] }) };
+}
+
+function seedsOf(field: YamlField): Experiment['seeds'] {
+  if (field.isMap) {
+    const { first, count } = field.fields(['first', 'count']);
+    return {
+      first: first.number(1, { min: 0, max: 2 ** 31, whole: true }),
+      count: count.number(20, { min: 0, max: SEEDS_MAX, whole: true }),
+    };
+  }
+  return { first: 1, count: field.number(20, { min: 0, max: SEEDS_MAX, whole: true }) };
+}
+
+function huntOf(
+  field: YamlField,
+  { tier, variants }: { tier: ExperimentWorld['tier']; variants: readonly LabVariant[] },
+): SafetyRunSpec {
+  const hunt = field.fields(['tier', 'profile', 'seeds', 'first']);
+  const count = hunt.seeds.isGiven ? hunt.seeds.number(1, { min: 0, max: SEEDS_MAX, whole: true }) : undefined;
+  const hasRuns = variants.some((variant) => countSafetyRuns(variant, count) > 0);
+  if (hasRuns && count !== undefined && (tier === 'federation' || tier === 'scheduler'))
+    field.noteIdle(`plays Kontiki's replicas, and examines nothing of 'tier: ${tier}'`);
+  for (const one of [hunt.tier, hunt.profile, hunt.first])
+    if (!hasRuns) one.noteIdle("is for runs under random faults, and there are none; set 'safety.seeds'");
+  return {
+    tier: hunt.tier.choice(SAFETY_RUN_TIERS, 'consensus'),
+    profile: hunt.profile.choice(SAFETY_RUN_PROFILES, 'hostile'),
+    first: hunt.first.number(1, { min: 0, max: 2 ** 31, whole: true }),
+    count,
+  };
+}
+
+function measureOf(field: YamlField): string {
+  return field.choice(Object.keys(EXPERIMENT_MEASURES), 'leaderlessMs');
+}
+
+function expectationOf(field: YamlField, variants: readonly LabVariant[]): ExperimentExpectation {
+  const given = field.fields(['measure', 'of', 'variant', 'below', 'above', 'lessThan', 'moreThan']);
+  const names = variants.map(({ name }) => name);
+  const bounds = { min: -1e12, max: 1e12 };
+  const ways = [given.below, given.above, given.lessThan, given.moreThan].filter(({ isGiven }) => isGiven);
+  if (ways.length === 0) field.fail("needs a bound: 'below' or 'above' a number, 'lessThan' or 'moreThan' a variant");
+  if ((given.lessThan.isGiven || given.moreThan.isGiven) && !given.variant.isGiven)
+    field.fail("compares two variants: 'variant' must name the first");
+  if (given.of.choice(EXPECTATION_STATISTICS, 'mean') !== 'mean' && (given.lessThan.isGiven || given.moreThan.isGiven))
+    given.of.noteIdle("is for 'below' and 'above'; variants are compared by their means");
+  return {
+    measure: measureOf(given.measure),
+    of: given.of.choice(EXPECTATION_STATISTICS, 'mean'),
+    variant: given.variant.isGiven ? given.variant.choice(names, names[0] ?? '') : undefined,
+    ...(given.below.isGiven ? { below: given.below.number(0, bounds) } : {}),
+    ...(given.above.isGiven ? { above: given.above.number(0, bounds) } : {}),
+    ...(given.lessThan.isGiven ? { lessThan: given.lessThan.choice(names, names[0] ?? '') } : {}),
+    ...(given.moreThan.isGiven ? { moreThan: given.moreThan.choice(names, names[0] ?? '') } : {}),
+  };
+}
