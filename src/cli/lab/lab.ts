@@ -4,6 +4,7 @@
  */
 import { resolve } from 'node:path';
 import type { CommandUsageForm } from '../help.ts';
+import { runWithExitGuard } from '../sim/exit-guard.ts';
 import { type ParsedFlags, readFlags, requireSubcommand, readTextFlag, type FlagTable } from '../usage.ts';
 import { LAB_PACK_FLAGS, LAB_VERIFY_FLAGS, labPackCommand, labVerifyCommand } from './archive.ts';
 import { APPLICATION_RUN_FLAGS } from './application/flags.ts';
@@ -23,6 +24,7 @@ import {
 import { labSchemaCommand } from './schema.ts';
 import { LAB_TRACE_FLAGS, labTraceCommand } from './trace.ts';
 import { LAB_INIT_FLAGS, labInitCommand } from './init.ts';
+import { VerdictWriter } from './verdict-writer.ts';
 
 const RUN_FLAGS = {
   story: STORY_FLAGS,
@@ -97,7 +99,8 @@ const TASKS = {
 
 export async function labCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  return TASKS[requireSubcommand(given, Object.keys(TASKS) as (keyof typeof TASKS)[])](rest);
+  const task = TASKS[requireSubcommand(given, Object.keys(TASKS) as (keyof typeof TASKS)[])];
+  return runWithExitGuard(() => VerdictWriter.reportingErrors(async () => task(rest)));
 }
 
 async function stopCommand(args: string[]): Promise<number> {

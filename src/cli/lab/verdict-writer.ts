@@ -2,11 +2,12 @@
 import { readTextFile } from '#src/host/user-files.ts';
 import { renderVerdictPage, type VerdictPage } from '#src/lab/verdict/html.ts';
 import { formatVerdictsAsJunit } from '#src/lab/verdict/junit.ts';
+import { verdictOfError } from '#src/lab/verdict/mistakes.ts';
 import { formatVerdict } from '#src/lab/verdict/text.ts';
 import { type LabVerdict, OUTCOME_EXIT_CODES, type VerdictOutcome, worstOutcome } from '#src/lab/verdict/verdict.ts';
 import { type CommandOutput, resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
-import { type ParsedFlags, quoteShellWord } from '../usage.ts';
+import { type ParsedFlags, quoteShellWord, UsageError } from '../usage.ts';
 
 export const VERDICT_FLAGS = {
   json: { type: 'string', value: 'FILE', meaning: 'write the verdicts and all results (- for stdout)' },
@@ -25,13 +26,39 @@ export interface ExperimentReport extends VerdictPage {
   texts?: Readonly<Record<string, () => string>>;
 }
 
+/** The writer of this process's command, until it has written its files. */
+let unwritten: { writer: VerdictWriter; ownFlags: readonly string[]; name: string } | undefined;
+
 export class VerdictWriter {
   readonly #outputs: readonly CommandOutput[];
   readonly #verdicts: LabVerdict[] = [];
 
   /** Checks that the files can be written, before any run. `ownFlags` are the engine's own output flags. Faults: UsageError. */
   static async open(flags: ParsedFlags, ownFlags: readonly string[] = []): Promise<VerdictWriter> {
-    return new VerdictWriter(await resolveOutputFlags(flags, [...ownFlags, 'html', 'json', 'junit']));
+    const writer = new VerdictWriter(await resolveOutputFlags(flags, [...ownFlags, 'html', 'json', 'junit']));
+    unwritten = { writer, ownFlags, name: flags.positionals[0] ?? 'experiment' };
+    return writer;
+  }
+
+  /** If `command` throws after it has opened a writer, the reports get the error, so that CI does not read older ones. */
+  static async reportingErrors(command: () => Promise<number>): Promise<number> {
+    try {
+      return await command();
+    } catch (error) {
+      if (unwritten !== undefined) {
+        const { writer, ownFlags, name } = unwritten;
+        const reporter = new VerdictWriter(writer.#outputs.filter(({ flag }) => !ownFlags.includes(flag)));
+        const verdict = verdictOfError(name, error);
+        reporter.#verdicts.push(
+          ...writer.#verdicts,
+          error instanceof UsageError ? { ...verdict, outcome: 'mistake' } : verdict,
+        );
+        await reporter.writeFiles({ name, question: '', again: '', source: '' });
+      }
+      throw error;
+    } finally {
+      unwritten = undefined;
+    }
   }
 
   private constructor(outputs: readonly CommandOutput[]) {
@@ -59,6 +86,7 @@ export class VerdictWriter {
 
   /** Returns false if a file could not be written. */
   writeFiles(report: ExperimentReport): Promise<boolean> {
+    unwritten = undefined;
     const verdicts = this.#verdicts;
     const { name, saved } = report;
     const outputs = this.#outputs.filter(({ flag }) => flag !== 'json' || saved !== null);

@@ -35,6 +35,7 @@ import {
   type SimSeedOutcome,
   printSimTotals,
 } from '#src/lab/simulated/seed-totals.ts';
+import { runWithExitGuard } from './exit-guard.ts';
 
 const mutations: readonly string[] = ['none', ...REPLICA_PLANTED_BUGS, ...Object.keys(PLANTED_SITE_BUGS)];
 
@@ -104,7 +105,9 @@ export const SIM_FLAGS = {
 } as const;
 
 /** Runs `kontiki sim`, and returns the exit code of its verdict. */
-export async function simCommand(args: string[]): Promise<number> {
+export const simCommand = (args: string[]): Promise<number> => runWithExitGuard(() => simulate(args));
+
+async function simulate(args: string[]): Promise<number> {
   const flags = readFlags(args, SIM_FLAGS);
   if (hasSimSearchFlags(flags)) return simSearchCommand(flags);
   const wanted = wantedOf(flags);

@@ -22,6 +22,7 @@ const timer = setInterval(() => {
   // In a worker, `process.exit` would end only this thread, so use the inspector to interrupt the main thread.
   const session = new Session();
   session.connectToMainThread();
-  session.post('Runtime.evaluate', { expression: `process.exit(${exitCode})` });
+  // exit-guard.ts may have replaced the function.
+  session.post('Runtime.evaluate', { expression: `(process.exit.unguarded ?? process.exit)(${exitCode})` });
   session.disconnect();
 }, POLL_MS);
