@@ -106,6 +106,12 @@ export function readApplicationExperiment(path: string, text: string, read: Mani
     top.faults.fail("leave no node for the client's Pod, which must be outside the targets; raise application.nodes");
   const variants = readVariants(top.variants, readValues(top.values));
   const valueNames = new Set(variants.flatMap(({ values }) => Object.keys(values)));
+  const manifestTexts: string[] = [];
+  const readAndKeep: ManifestReader = (name) => {
+    const texts = read(name);
+    manifestTexts.push(...texts);
+    return texts;
+  };
   const experiment = {
     name: top.name.text(path.replace(/^.*\/|\.ya?ml$/g, '')),
     question: top.question.text(''),
@@ -117,8 +123,23 @@ export function readApplicationExperiment(path: string, text: string, read: Mani
     crashStates: readCrashStatesSpec(top.crashStates, client),
     expect: readExpectations(top.expect, client),
     accept: readAcceptedCauses(top.accept),
-    variants: variants.map((one) => ({ ...one, manifests: readManifests(apply, { variant: one, valueNames }, read) })),
+    variants: variants.map((one) => ({
+      ...one,
+      manifests: readManifests(apply, { variant: one, valueNames }, readAndKeep),
+    })),
   };
+  const commands = JSON.stringify([
+    experiment.install,
+    client,
+    experiment.crashStates,
+    variants.map(({ values }) => Object.values(values)),
+  ]);
+  for (const field of [top.values, ...top.variants.items().map((one) => one.entries().get('values'))])
+    for (const [name, value] of field?.entries() ?? [])
+      if (!commands.includes(name) && !manifestTexts.some((one) => one.includes(`\${${name}}`)))
+        value.noteIdle(
+          'is mentioned by no manifest and no command; only a program that reads the variable itself gets it',
+        );
   if (top.faults.items().length === 0 && experiment.crashStates !== undefined) {
     const ofClient = top.client.entries();
     const ofExpect = top.expect.entries();

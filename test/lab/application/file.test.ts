@@ -104,3 +104,8 @@ for (const [fields, message] of [
   test(`a file with ${Object.values(fields).join(' and ').slice(0, 90)} is refused`, (t) => {
     t.throws(() => readWith(fields), { code: 'LAB_FILE', message });
   });
+
+test('a value that no manifest and no command mentions is named', (t) => {
+  const { idleNotes = [] } = readWith({ values: '{ A: 1, FOO: 2, BAR: 3 }', client: '{ write: w $BAR, read: r }' });
+  t.regex(idleNotes.join('\n'), /^! line \d+ has no effect: values.FOO is mentioned by no .*$/);
+});
