@@ -16,6 +16,7 @@ import {
 import type { SearchableSimWorld, SimCounterexample } from '#src/search/world.ts';
 
 const SHRINK_SECONDS = 10;
+const SHORTER_SEARCHES = ", bound the caches' lag as in 'exhaustive: { lag: 1 }', or take a --sample";
 
 export interface StorySearchOptions extends SimExhaustiveOptions {
   /** With a seed, the states are sampled. */
@@ -38,7 +39,10 @@ export async function searchStory(
   const stats = searched[0]!;
   const states = `${stats.coverage.states.toLocaleString('en-US')} states`;
   const bounds = describeActorStory({ ...story, name: '', waive: [] });
-  const doubts = stats.bounds?.isComplete === false ? [`only ${states} were visited; ${adviseOnCutSearch(stats)}`] : [];
+  const doubts =
+    stats.bounds?.isComplete === false
+      ? [`only ${states} were visited; ${adviseOnCutSearch(stats, SHORTER_SEARCHES)}`]
+      : [];
   const findings: LabFinding[] = [];
   if (finding !== undefined) {
     const endSeconds = usedSeconds() + SHRINK_SECONDS;
@@ -69,11 +73,11 @@ export async function tellCounterexample(world: SearchableSimWorld, found: SimCo
   return { cause, message: `${rule}: ${message}`, lines: (await describeSimCase(world, found)).lines.slice(0, -1) };
 }
 
-export function adviseOnCutSearch({ graph, coverage }: SimWorldSearchStats): string {
+export function adviseOnCutSearch({ graph, coverage }: SimWorldSearchStats, instead = ''): string {
   if (graph !== undefined && graph.cutOff > 0) return `maxPods has cut off ${graph.cutOff}: raise it`;
   return graph !== undefined && coverage.states >= GRAPH_STATES_MAX
     ? "allow fewer faults, or take a sample with 'lab run --sample'"
-    : 'give more --seconds';
+    : `give more --seconds${instead}`;
 }
 
 /** For each state chart, how many transitions these searches have taken together, and which they never have. */
