@@ -35,6 +35,7 @@ const UP_MS_MAX = 180_000;
 const HAND_OVER_MS_MAX = 60_000;
 /** Each question for the leader costs the nodes processor time during the election that is measured. */
 const SUCCESSOR_POLL_MS = 250;
+const DEATH_POLL_MS = 1000;
 /** How much of a failed command's output is kept, in characters. */
 const SAID_MAX = 10_000;
 /** The name to which the `EXPERIMENT_OWNER_FILE` file is renamed while the experiment is being stopped. */
@@ -75,6 +76,13 @@ export class LocalLabCluster {
   #faultError: string | undefined;
   /** The process that restarts each killed node when its input is closed, as it also is if this process dies. */
   readonly #restarters = new Map<string, ChildProcess>();
+  /** The process that each node must still have. A node that a fault has killed is absent until it runs again. */
+  readonly #pids = new Map<string, number>();
+  readonly #killedPids = new Set<number>();
+  /** The nodes whose disk a fault has slowed, stopped or filled. Such a node may end itself. */
+  readonly #mayEnd = new Set<string>();
+  #death: string | undefined;
+  #deathWatch: NodeJS.Timeout | undefined;
   /** Set while a start is being prepared, before its process exists. */
   #preparing: Promise<void> | undefined;
   /** The `kontiki up` process of a start in progress. */
@@ -118,6 +126,23 @@ export class LocalLabCluster {
     );
     this.#starting = child;
     await done;
+    this.#lookForDeaths();
+  }
+
+  /** Names a server that has ended although no fault explains it. A run with such an accident is not the one in the file. */
+  unprovokedDeath(): string | undefined {
+    this.#lookForDeaths();
+    return this.#death;
+  }
+
+  #lookForDeaths(): void {
+    for (const { name } of this.shape.nodes.filter((node) => !this.#mayEnd.has(node.name))) {
+      const pid = runningNodePid(this.layout, name);
+      if (this.#pids.has(name) && this.#pids.get(name) !== pid)
+        this.#death ??= `the server ${name} has ended, and no fault has killed it`;
+      // A killed process may still be seen for a moment.
+      else if (pid !== undefined && !this.#killedPids.has(pid)) this.#pids.set(name, pid);
+    }
   }
 
   async #prepare(config: object): Promise<void> {
@@ -138,9 +163,9 @@ export class LocalLabCluster {
     await this.#leases.write();
   }
 
-  /** Says why a fault or a delay has ended before its time, if one has. */
+  /** Says why the faults were not those of the file: one has ended before its time, or a server has died by itself. */
   faultLapse(): string | undefined {
-    return this.#faultError ?? this.#leases.lapse();
+    return this.#faultError ?? this.unprovokedDeath() ?? this.#leases.lapse();
   }
 
   /** Returns the processor time that the main thread of each running node has used, in ms. Only Linux reports it. */
@@ -196,6 +221,7 @@ export class LocalLabCluster {
 
   #setLease({ kind, node, to }: FaultCondition, amount: number, onEffect: () => void): void {
     this.#leases.remove((lease, holder) => holder === node && lease.kind === kind && lease.to === to);
+    if (['slow-disk', 'hung-disk', 'full-disk'].includes(kind)) this.#mayEnd.add(node);
     const id = this.#onLeaseEffect.push(onEffect) - 1;
     if (amount > 0) this.#leases.add(node, { id, kind, amount, untilMs: Infinity, ...(to !== undefined && { to }) });
     // One write for all the links of a fault.
@@ -246,6 +272,7 @@ export class LocalLabCluster {
 
   #end(): Promise<boolean> {
     this.#leases.stop();
+    clearInterval(this.#deathWatch);
     this.#ended ??= stopExperiment(this.layout.directory);
     for (const node of this.#restarters.keys()) this.#restart(node);
     return this.#ended;
@@ -254,6 +281,16 @@ export class LocalLabCluster {
   #kill(node: string): void {
     const pid = runningNodePid(this.layout, node);
     if (pid === undefined) return;
+    this.#pids.delete(node);
+    this.#killedPids.add(pid);
+    // This learns the node's next process, whose death would otherwise look like a slow restart.
+    this.#deathWatch ??= setInterval(() => {
+      try {
+        this.#lookForDeaths();
+      } catch {
+        // A file has vanished while it was read. The next look decides.
+      }
+    }, DEATH_POLL_MS).unref();
     process.kill(pid, 'SIGKILL');
     const restarter = spawn(process.execPath, [RESTART, this.layout.directory, node], {
       detached: true,

@@ -1,6 +1,7 @@
 /** Gives each run of a story a new cluster of whole nodes: simulated ones, or processes of this machine. */
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Fault } from '#src/base/fault.ts';
 import { loadFreshModule, loadFreshModuleExport } from '#src/host/rules-module.ts';
 import { playStoryOnNodes, type StoryRunSetup } from '#src/lab/story/on-nodes.ts';
 import { storyNodesOnServers } from '#src/lab/story/real-nodes.ts';
@@ -45,7 +46,11 @@ async function playOnProcesses(setup: StoryRunSetup, { flags, port, signal }: Op
       time: { nowMs: () => Date.now(), sleep: (ms: number) => sleep(ms, undefined, { signal: ended }) },
       faults: cluster.faultTarget(),
     };
-    return await playStoryOnNodes(storyNodesOnServers(servers, setup.story), setup);
+    // The accident also replaces a finding or an error, since it may have caused them.
+    return await playStoryOnNodes(storyNodesOnServers(servers, setup.story), setup).finally(() => {
+      const death = cluster.unprovokedDeath();
+      if (death !== undefined) throw new Fault('LAB_CLUSTER', death, 'later');
+    });
   } finally {
     over.abort();
     await cluster.down();

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import test from 'ava';
+import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
 import { fileWith, invariantsWith, lab, storyOfAllSteps } from './play.ts';
 import { clusterFolder, labOnProcesses } from './real-processes.ts';
 
@@ -30,4 +31,20 @@ test.serial('real processes take every step while their leader is killed', async
     '2',
   );
   t.is(code, 0, text);
+});
+
+test.serial('a server that dies without a fault is named, and the story is not judged', async (t) => {
+  t.timeout(600_000);
+  const pidFile = JSON.stringify(clusterFileLayoutOf(clusterFolder).pid('n2'));
+  // Invariants are asked in this process while the servers still run.
+  const invariants = fileWith(
+    `import { readFileSync } from 'node:fs';
+    let isKilled = false;
+    export default { kills: () => (isKilled ||= process.kill(JSON.parse(readFileSync(${pidFile}, 'utf8')).pid, 'SIGKILL')) };`,
+    'mjs',
+  );
+  const story = [{ sleep: '1s' }, { sleep: '1s' }];
+  const { code, text } = await labOnProcesses('run', fileWith({ setup: 'one-pod.yaml', story, invariants }));
+  t.regex(text, /^\? .*not judged: seed 1: the server n2 has ended, and no fault has killed it/);
+  t.is(code, 3);
 });
