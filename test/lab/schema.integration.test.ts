@@ -1,8 +1,13 @@
 /** The schema that is generated from the readers of experiments. */
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import test from 'ava';
+import { parse, parseAllDocuments } from 'yaml';
+import { isRecord } from '#src/base/is-record.ts';
+import { PROGRAM_ROOT } from '#src/cli/bundles.ts';
 import { EXPERIMENT_SCHEMA_FILE } from '#src/cli/lab/schema.ts';
-import { generateExperimentSchema } from '#test/support/experiment-schema.ts';
+import { listExperimentFiles } from '#test/support/experiment-files.ts';
+import { generateExperimentSchema, type Schema } from '#test/support/experiment-schema.ts';
 
 test('the shipped schema has what the readers know', (t) => {
   const schema = generateExperimentSchema();
@@ -14,4 +19,34 @@ test('the shipped schema has what the readers know', (t) => {
   const [measurement, story] = schema.anyOf.map(({ properties }) => properties!);
   t.true(measurement!['tier']!.examples!.includes('nodes'));
   t.deepEqual(story!['story']!.items!.properties!['cascade'], { examples: ['background', 'foreground', 'orphan'] });
+});
+
+/** Applies the keywords of JSON Schema that the generator writes. */
+function fits(
+  value: unknown,
+  { type, items = {}, required = [], properties = {}, additionalProperties }: Schema,
+): boolean {
+  if (type?.includes(value === null ? 'null' : typeof value) === false) return false;
+  if (Array.isArray(value)) return value.every((one) => fits(one, items));
+  if (!isRecord(value)) return true;
+  return (
+    required.every((name) => name in value) &&
+    Object.entries(value).every(([name, one]) =>
+      name in properties ? fits(one, properties[name]!) : additionalProperties !== false,
+    )
+  );
+}
+
+test('the shipped schema takes every example, and rejects misspelt fields and steps, and wrong types in steps', (t) => {
+  const { anyOf } = JSON.parse(readFileSync(EXPERIMENT_SCHEMA_FILE, 'utf8')) as { anyOf: Schema[] };
+  const isValid = (file: unknown): boolean => anyOf.some((kind) => fits(file, kind));
+  for (const path of listExperimentFiles(join(PROGRAM_ROOT, 'cluster-config/experiments')))
+    for (const document of parseAllDocuments(readFileSync(path, 'utf8'))) t.true(isValid(document.toJS()), path);
+  for (const text of [
+    '{ setup: a, lag: 0 }',
+    '{ story: [{ sleep: 1s }], quiet: 1s, variants: { a: { controller: { builtIn: all } } } }',
+  ])
+    t.true(isValid(parse(text)), text);
+  for (const text of ['{ setup: a, stroy: [] }', 'story: [{ scael: a/b }]', 'story: [{ scale: a/b, replicas: many }]'])
+    t.false(isValid(parse(text)), text);
 });

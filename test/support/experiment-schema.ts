@@ -8,7 +8,7 @@ import { mock } from 'node:test';
 import { PROGRAM_ROOT } from '#src/cli/bundles.ts';
 import { EXPERIMENT_KINDS, experimentKindOf } from '#src/cli/lab/file.ts';
 import { YamlField } from '#src/lab/fields.ts';
-import { STORY_ENGINES, STORY_TARGETS } from '#src/lab/story/engines.ts';
+import { namesOfAnyEngine, STORY_ENGINES, STORY_TARGETS } from '#src/lab/story/engines.ts';
 import { listExperimentFiles, readAnyExperiment } from './experiment-files.ts';
 
 export interface Schema {
@@ -16,6 +16,8 @@ export interface Schema {
   description?: string;
   required?: string[];
   properties?: Record<string, Schema>;
+  additionalProperties?: false;
+  type?: string[];
   items?: Schema;
   /** Not `enum`, because many choices depend on the rest of the file. */
   examples?: unknown[];
@@ -24,6 +26,8 @@ export interface Schema {
 /** These take the names of a file's own variants, members and sites. */
 const OWN_NAMES = /^expect.*\.(variant|lessThan|moreThan)$|^network\.links/;
 
+const A_NUMBER = 'a number';
+
 const NOTES = {
   fields(schema: Schema, known: string[]) {
     for (const name of known) (schema.properties ??= {})[name] ??= {};
@@ -31,7 +35,7 @@ const NOTES = {
   choice: (schema: Schema, choices: string[]) =>
     (schema.examples = [...new Set([...(schema.examples ?? []), ...choices])]),
   flag: (schema: Schema) => (schema.examples = [true, false]),
-  number: (schema: Schema) => (schema.description = 'a number'),
+  number: (schema: Schema) => (schema.description = A_NUMBER),
   duration: (schema: Schema) => (schema.description = 'a time with its unit, as 500ms or 2s'),
 };
 
@@ -62,19 +66,39 @@ export function generateExperimentSchema(): { $schema: string; anyOf: Schema[] }
     mock.restoreAll();
   }
   const { story, controller, application, measurement } = roots as Record<keyof typeof EXPERIMENT_KINDS, Schema>;
+  closeSteps(controller.properties!['story']!.items!);
   // All kinds share the reader of steps.
   for (const other of [story, measurement])
     if (other.properties?.['story']) other.properties['story'] = controller.properties!['story']!;
-  const anyOf = [
+  const ofStory = withFields(
+    story,
+    STORY_TARGETS.flatMap((target) => STORY_ENGINES[target].fields),
+  );
+  // The reader moves these former fields away before it names the known ones.
+  Object.assign(ofStory.properties!, { lag: {}, maxPods: {} });
+  // With `variants`, each may have the `controller`, so that field is not required.
+  const kinds = [
     measurement,
-    withFields(
-      story,
-      STORY_TARGETS.flatMap((target) => STORY_ENGINES[target].fields),
-    ),
-    { ...withFields(controller, STORY_ENGINES.controller.fields), required: ['controller'] },
+    ofStory,
+    withFields(controller, STORY_ENGINES.controller.fields),
     { ...application, required: ['application'] },
   ];
-  return { $schema: 'http://json-schema.org/draft-07/schema#', anyOf };
+  // Deeper down, the known fields and the types depend on the rest of the file, so the examples do not show them for certain.
+  return {
+    $schema: 'http://json-schema.org/draft-07/schema#',
+    anyOf: kinds.map((kind) => ({ ...kind, additionalProperties: false })),
+  };
+}
+
+/** A step's fields are the same in every file. A field that is null counts as absent. */
+function closeSteps(step: Schema): void {
+  const fields = step.properties!;
+  for (const name of namesOfAnyEngine('steps')) fields[name] ??= {};
+  for (const field of Object.values(fields)) {
+    if (field.description === A_NUMBER) field.type = ['number', 'null'];
+    if (field.examples?.includes(true)) field.type = ['boolean', 'null'];
+  }
+  step.additionalProperties = false;
 }
 
 const withFields = (schema: Schema, names: readonly string[]): Schema => ({
