@@ -65,6 +65,8 @@ export interface LifecycleModuleHost {
    * called the function fails.
    */
   onFault?: (why: string) => void;
+  /** Gets the number of calls of each replaced part, such as `Job.guards.isComplete`; 0 if it is never called. */
+  calls?: Record<string, number>;
 }
 
 /**
@@ -113,7 +115,7 @@ function checked(
     host,
   }: { kind: string; section: Section; machine: AnyStateMachine; host: LifecycleModuleHost },
 ): Record<string, (situation: object) => unknown> {
-  const { run = (call) => call(), onFault } = host;
+  const { run = (call) => call(), onFault, calls = {} } = host;
   const { wanted, isValid } = answerOf(section, machine);
   const names = overridableImplementationNames(machine, section);
   const functions = Object.entries(given).map(([name, own]) => {
@@ -125,7 +127,9 @@ function checked(
       onFault?.(why);
       refuse(why);
     };
+    calls[path] ??= 0;
     const call = (situation: object): unknown => {
+      calls[path]! += 1;
       let answer: unknown;
       try {
         answer = typeof own === 'function' ? run(() => own(situation) as unknown) : own;

@@ -86,8 +86,14 @@ export class SimApiClient {
     if (!this.#stays) this.#server = this.#prng.below(this.#cluster.nodes.length);
   }
 
-  /** Sends one request; never rejects. */
-  async send(method: string, path: string, body?: unknown, type = 'application/json'): Promise<SimApiResponse> {
+  /** Sends one request; never rejects. A refusal that no race explains is a violation, unless a user has written the request. */
+  async send(
+    method: string,
+    path: string,
+    body?: unknown,
+    type = 'application/json',
+    { isOfUser = false } = {},
+  ): Promise<SimApiResponse> {
     const { http } = this.#admin;
     try {
       const result = await http.fetch({
@@ -98,7 +104,7 @@ export class SimApiClient {
         timeoutMs: this.#timeoutMs,
         bodyBytesMax: answerBytesMax,
       });
-      const answer = this.#judge(result);
+      const answer = this.#judge(result, isOfUser);
       if (answer.outcome === 'unknown') this.moveOn();
       this.#cluster.trace.text(`${this.name} ${method} ${path} ${answer.status}`);
       return answer;
@@ -157,13 +163,13 @@ export class SimApiClient {
    * Classifies a response. A request that got a 5xx status may have taken effect; a request that got a 4xx status has
    * not.
    */
-  #judge({ status, body }: HttpFetchResult): SimApiResponse {
+  #judge({ status, body }: HttpFetchResult, isOfUser: boolean): SimApiResponse {
     const outcome: OperationOutcome =
       status >= 200 && status < 300 ? 'ok' : status >= 400 && status < 500 ? 'refused' : 'unknown';
     const parsed: unknown = JSON.parse(new TextDecoder().decode(body));
     // Status 500 never describes the cluster's state, so it indicates a bug in Kontiki.
-    const unexpected = status === 500 || (outcome === 'refused' && ![404, 409, 410, 429].includes(status));
-    if (unexpected) {
+    const isRace = [404, 409, 410, 429].includes(status);
+    if (status === 500 || (outcome === 'refused' && !isRace && !isOfUser)) {
       const { message = '' } = parsed as { message?: string };
       this.#cluster.report({
         kind: 'answer',

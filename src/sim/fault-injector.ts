@@ -145,7 +145,7 @@ export class FaultInjector<Order extends FaultOrder = FaultOrder> {
           this.#hold(fault, { kind: kind === 'isolate' ? 'mute' : kind, ...way }),
         );
       case 'clock-jump':
-        if (this.#target.isUp(node)) acted();
+        if (this.#target.isUp(node) && amount !== 0) acted();
         this.#primitive('jumpClock')(node, amount);
         return [];
       case 'transfer':
@@ -224,10 +224,9 @@ export class FaultInjector<Order extends FaultOrder = FaultOrder> {
         present.map(({ order }) => order.amount ?? 0),
       );
       const acted = (): void => {
-        for (const one of present) one.effect = 'acted';
+        // A fault of size 0 has no part in what an overlapping one does.
+        for (const one of present) if (combinedAmount(condition, [one.order.amount ?? 0]) > 0) one.effect = 'acted';
       };
-      // The size 0 is the control of a series of sizes, and has done all that it was asked to.
-      if (amount === 0) acted();
       this.#target.setCondition(condition, amount, acted);
     };
     update();

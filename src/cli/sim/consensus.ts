@@ -13,6 +13,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import { SeedEvidence } from '#src/lab/simulated/seed-evidence.ts';
 import { shrinkConsensusCase } from '#src/sim/consensus/shrink.ts';
+import { type ModuleCalls, withCountedRules } from '#src/sim/module-calls.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { loadConsensusCore } from './cores.ts';
 import { createSimHost } from './event-loop.ts';
@@ -96,8 +97,11 @@ async function shrinkAndPrint(failed: ConsensusSimResult, print: PrintLine): Pro
   return { kind: found.kind, message: found.message, case: found.played };
 }
 
-export async function runConsensusCase(run: ConsensusSimCase): Promise<ConsensusSimResult> {
-  return runConsensusCaseWithRules(run, await loadRaftRules(run.rules));
+export async function runConsensusCase(
+  run: ConsensusSimCase,
+  { ruleCalls = {} }: { ruleCalls?: ModuleCalls } = {},
+): Promise<ConsensusSimResult> {
+  return runConsensusCaseWithRules(run, withCountedRules(await loadRaftRules(run.rules), ruleCalls));
 }
 
 export async function runConsensusCaseWithRules(

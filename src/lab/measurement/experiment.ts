@@ -10,6 +10,7 @@ import type { ConsensusCoreChoice } from '#src/sim/cores/core.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { RunCheckCounts } from '#src/sim/run-checks.ts';
 import type { StepOf, StoryStep } from '#src/sim/story/steps.ts';
+import type { ModuleCalls } from '#src/sim/module-calls.ts';
 import type { RunTimeline } from './timeline-data.ts';
 import type { Waterfall } from '#src/lab/waterfall/waterfall.ts';
 import type { WorkCosts } from '#src/sim/work-costs.ts';
@@ -131,8 +132,8 @@ export interface ClientLoadSpec {
 /** Whether a load has any writes, or any requests. */
 export const hasWrites = ({ writesPerSecond, clients }: ClientLoadSpec): boolean =>
   writesPerSecond + (clients?.writers ?? 0) > 0;
-export const hasRequests = (load: ClientLoadSpec): boolean =>
-  hasWrites(load) || load.readsPerSecond + (load.clients?.readers ?? 0) > 0;
+export const hasReads = (load: ClientLoadSpec): boolean => load.readsPerSecond + (load.clients?.readers ?? 0) > 0;
+export const hasRequests = (load: ClientLoadSpec): boolean => hasWrites(load) || hasReads(load);
 
 /** One entry of the fault timeline: a fault at a given time, or one fault per period at a time drawn from the seed. */
 export interface FaultTimelineEntry {
@@ -347,6 +348,8 @@ export interface ExperimentRunOutcome {
   /** How often each check has applied, and the parts that were models. Results of 0.7.0 and before lack both. */
   checks?: RunCheckCounts;
   models?: string[];
+  /** The calls of the variant's modules. Only simulated runs count them, and results of 0.7.0 and before lack it. */
+  calls?: Partial<VariantCalls>;
   /** For `broken-rule`: a module or a data file of the experiment could not be loaded. */
   isMistake?: true;
   /** In merged results: the name that the variant has in its file. */
@@ -359,3 +362,6 @@ export interface ExperimentRunOutcome {
   /** A hash of all events, which is the same when the run is repeated. */
   traceHash: string;
 }
+
+export const COUNTED_MODULES = ['rules', 'policy', 'lifecycle'] as const;
+export type VariantCalls = Record<(typeof COUNTED_MODULES)[number], ModuleCalls>;

@@ -1,11 +1,13 @@
 /** Evaluates the outcomes of all runs: by variant, in pairs, and against the expectations. Pure. */
-import type {
-  ExpectationStatistic,
-  Experiment,
-  ExperimentExpectation,
-  ExperimentRunEnding,
-  ExperimentRunOutcome,
+import {
+  type ExpectationStatistic,
+  type Experiment,
+  type ExperimentExpectation,
+  type ExperimentRunEnding,
+  type ExperimentRunOutcome,
+  worldOfVariant,
 } from './experiment.ts';
+import { hasMeasureBase } from './measure-bases.ts';
 import {
   sortAscending,
   groupedConfidenceInterval95,
@@ -196,13 +198,21 @@ export function checkExpectations(results: Pick<ExperimentResults, 'experiment' 
 }
 
 function judgeOne(
-  results: Pick<ExperimentResults, 'outcomes'>,
+  results: Pick<ExperimentResults, 'experiment' | 'outcomes'>,
   variant: string,
   expectation: ExperimentExpectation,
 ): ExpectationResult[] {
   const { measure, of, below, above, lessThan, moreThan } = expectation;
   const outcomes = measuredOutcomesOf(results, variant);
-  const hasFigures = (name: string): boolean => disqualifyingOutcome(results, name) === undefined;
+  const { experiment } = results;
+  const hasFigures = (name: string): boolean => {
+    const own = experiment.variants.find((one) => one.name === name);
+    const world = own === undefined ? experiment.world : worldOfVariant(experiment, own);
+    return (
+      disqualifyingOutcome(results, name) === undefined &&
+      measuredOutcomesOf(results, name).some((one) => hasMeasureBase(measure, one, world))
+    );
+  };
   const values = hasFigures(variant) ? allMeasureValues(outcomes, measure) : [];
   const found = computeStatistic(values, of);
   const about = (bound: string) => ({

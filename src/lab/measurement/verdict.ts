@@ -1,7 +1,8 @@
 /** Turns the results of a measurement into the evidence for its verdict. Pure. */
 import type { CheckCount } from '#src/sim/check.ts';
+import { addModuleCalls, isModuleUncalled, listUncalledParts } from '#src/sim/module-calls.ts';
 import { listRunChecks } from '#src/sim/run-checks.ts';
-import { type ExperimentRunOutcome, type LabVariant, worldOfVariant } from './experiment.ts';
+import { COUNTED_MODULES, type ExperimentRunOutcome, type LabVariant, worldOfVariant } from './experiment.ts';
 import { causeOfFailedRun } from './failed-runs.ts';
 import { MEASURE_NEEDS } from './measures.ts';
 import {
@@ -34,6 +35,7 @@ export function measurementEvidenceOf(results: ExperimentResults): LabEvidence {
     })),
   ];
   const measured = variants.flatMap((variant) => variant.measured);
+  const modules = examineModules(results);
   const hunts = outcomes.filter(({ isHunt }) => isHunt).length;
   return {
     title: experiment.name,
@@ -49,6 +51,7 @@ export function measurementEvidenceOf(results: ExperimentResults): LabEvidence {
         isRequired: true,
         whyNot: TOO_FEW_VALUES,
       })),
+      ...modules.flatMap(({ uncalled }) => uncalled),
     ],
     models: outcomes.flatMap(({ models = [] }) => models),
     findings: [
@@ -59,6 +62,7 @@ export function measurementEvidenceOf(results: ExperimentResults): LabEvidence {
     doubts: [
       ...(planned === undefined ? [] : [`ended early: ${outcomes.length} of ${planned} runs were played`]),
       ...variants.flatMap(({ doubts }) => doubts),
+      ...modules.flatMap(({ doubts }) => doubts),
       ...listCensoredExpectations(results),
     ],
     notes: [
@@ -67,6 +71,25 @@ export function measurementEvidenceOf(results: ExperimentResults): LabEvidence {
     ],
     cases,
   };
+}
+
+/** One variant that calls a module is enough, since a control may rightly never reach it. */
+function examineModules({ experiment, outcomes }: ExperimentResults): { uncalled: CheckCount[]; doubts: string[] }[] {
+  return COUNTED_MODULES.flatMap((field) =>
+    [...Map.groupBy(experiment.variants, (variant) => variant[field])].flatMap(([path, variants]) => {
+      if (path === undefined) return [];
+      const file = path.replace(/^.*[/\\]/, '');
+      const calls = outcomes
+        .filter(({ variant }) => variants.some(({ name }) => name === variant))
+        .reduce((sum, one) => addModuleCalls(sum, one.calls?.[field] ?? {}), {});
+      return {
+        uncalled: listUncalledParts(calls).map((one) => ({ ...one, name: `${one.name} of ${file}` })),
+        doubts: isModuleUncalled(calls)
+          ? [`nothing of ${file} was ever called; give the experiment a load or a fault that reaches its '${field}'`]
+          : [],
+      };
+    }),
+  );
 }
 
 /** True if a run has ended before it had its times. More rollouts and starts than fit are the usual way to fill a run. */
@@ -90,7 +113,7 @@ function listCensoredExpectations(results: ExperimentResults): string[] {
   );
 }
 
-const TOO_FEW_VALUES = 'the measure has no value, or too few for a comparison';
+const TOO_FEW_VALUES = 'the measure has no value, nothing to count, or too few values for a comparison';
 
 function examineVariant(results: ExperimentResults, variant: LabVariant) {
   const { name } = variant;
@@ -104,11 +127,13 @@ function examineVariant(results: ExperimentResults, variant: LabVariant) {
     (one) => !one.isMistake && (one.ending === 'leaderless' ? isLeaderless : one.ending !== 'measured'),
   );
   const timed = measuredOutcomesOf(results, name);
-  const idle = worldOfVariant(results.experiment, variant).faults.flatMap(({ kinds }, entry) =>
-    timed.length > 0 && timed.every(({ actedFaults }) => actedFaults?.includes(entry) === false)
-      ? `${name}: faults[${entry}] (${kinds.join(' or ')}) has acted in no run: it found no victim, or nothing that it concerns`
-      : [],
-  );
+  const idle = worldOfVariant(results.experiment, variant).faults.flatMap(({ kinds, amount }, entry) => {
+    if (timed.length === 0 || timed.some(({ actedFaults }) => actedFaults?.includes(entry) !== false)) return [];
+    // The size 0 is the control of a series of sizes, if the fault acts in another variant.
+    if (amount === 0 && results.outcomes.some(({ actedFaults }) => actedFaults?.includes(entry))) return [];
+    const why = amount === 0 ? 'its size is 0' : 'it found no victim, or nothing that it concerns';
+    return `${name}: faults[${entry}] (${kinds.join(' or ')}) has acted in no run: ${why}`;
+  });
   if (timed.length > 0 && timed.every(({ values }) => (values['unfinishedSteps'] ?? 0) > 0))
     idle.push(
       `${name}: no run has finished its 'story'; raise 'duration', or say with a 'wait' when a change is complete`,

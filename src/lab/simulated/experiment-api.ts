@@ -14,6 +14,8 @@ export interface ExperimentApi {
     path: string,
     body?: unknown,
     type?: string,
+    /** A story's request may be refused with any 4xx, which is then no fault of the cluster. */
+    options?: { isOfUser: boolean },
   ): Promise<{ status: number; body: unknown }>;
   /** Sends a GET whose response is a stream, as a watch is. Rejects if the member does not respond. */
   open(turn: number, path: string): Promise<HttpStreamingResponse>;

@@ -1,7 +1,13 @@
 /** Plays one run of a measurement on its simulated tier, or shrinks it. */
-import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
+import {
+  COUNTED_MODULES,
+  type ExperimentRun,
+  type ExperimentRunOutcome,
+  type VariantCalls,
+} from '#src/lab/measurement/experiment.ts';
 import { outcomeOfThrownError } from '#src/lab/measurement/failed-runs.ts';
 import { shrinkFailingRun } from '#src/lab/measurement/shrink.ts';
+import { withCountedPolicy, withCountedRules } from '#src/sim/module-calls.ts';
 import type { RunObserver } from './observed-group.ts';
 import type { ShrunkFailingRun } from '#src/lab/measurement/results.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
@@ -28,14 +34,24 @@ export async function shrinkSimulatedRun(
 export async function playSimulatedRun(
   ports: SimulatedRunPorts,
   run: ExperimentRun,
-  { watch, observer }: Pick<LabHost, 'watch' | 'observer'> = {},
+  observers: Pick<LabHost, 'watch' | 'observer'> = {},
+): Promise<ExperimentRunOutcome> {
+  const calls: VariantCalls = { rules: {}, policy: {}, lifecycle: {} };
+  const outcome = await playOnTier(ports, run, { ...observers, calls });
+  return COUNTED_MODULES.some((module) => run.variant[module] !== undefined) ? { ...outcome, calls } : outcome;
+}
+
+async function playOnTier(
+  ports: SimulatedRunPorts,
+  run: ExperimentRun,
+  { watch, observer, calls }: Pick<LabHost, 'watch' | 'observer'> & { calls: VariantCalls },
 ): Promise<ExperimentRunOutcome> {
   try {
-    if (run.hunt !== undefined) return await runWithRandomFaults(ports, run);
-    const rules = await ports.loadRaftRules(run.variant.rules);
-    if (run.world.tier === 'nodes') return await withNodes(ports, run, { rules, observer });
+    if (run.hunt !== undefined) return await runWithRandomFaults(ports, run, calls.rules);
+    const rules = withCountedRules(await ports.loadRaftRules(run.variant.rules), calls.rules);
+    if (run.world.tier === 'nodes') return await withNodes(ports, run, { rules, observer, calls });
     if (run.world.tier === 'federation') return await withSites(ports, run);
-    if (run.world.tier === 'scheduler') return await withWorkload(ports, run);
+    if (run.world.tier === 'scheduler') return await withWorkload(ports, run, calls);
     const core = await ports.loadConsensusCore(run.variant.core, {
       pace: consensusCoreTimingOf(run.variant.settings),
       rules,
@@ -50,12 +66,17 @@ export async function playSimulatedRun(
 async function withNodes(
   ports: SimulatedRunPorts,
   run: ExperimentRun,
-  { rules, observer }: { rules: Partial<RaftRules> | undefined; observer: RunObserver | undefined },
+  {
+    rules,
+    observer,
+    calls,
+  }: { rules: Partial<RaftRules> | undefined; observer: RunObserver | undefined; calls: VariantCalls },
 ): Promise<ExperimentRunOutcome> {
   const { variant } = run;
   const modules = {
     rules,
-    policy: await ports.loadFreshModuleExport(variant.policy),
+    policy: withCountedPolicy(await ports.loadFreshModuleExport(variant.policy), calls.policy),
+    lifecycleCalls: calls.lifecycle,
     lifecycle: await ports.loadFreshModuleExport(variant.lifecycle),
     core: await ports.loadConsensusCore(variant.core, { pace: consensusCoreTimingOf(variant.settings), rules }),
   };
@@ -64,8 +85,12 @@ async function withNodes(
   return await ports.runAsyncSimulation((settle) => runFullNodeExperiment(run, modules, { settle, observer }));
 }
 
-async function withWorkload(ports: SimulatedRunPorts, run: ExperimentRun): Promise<ExperimentRunOutcome> {
-  const policy = await ports.loadFreshModuleExport(run.variant.policy);
+async function withWorkload(
+  ports: SimulatedRunPorts,
+  run: ExperimentRun,
+  calls: VariantCalls,
+): Promise<ExperimentRunOutcome> {
+  const policy = withCountedPolicy(await ports.loadFreshModuleExport(run.variant.policy), calls.policy);
   const { runSchedulerWorkload } = await import('#src/lab/workload/play.ts');
   const { generateSchedulerWorkload, readSchedulerWorkload } = await import('#src/lab/workload/workload.ts');
   const { pods, nodes } = run.world.workload ?? {};

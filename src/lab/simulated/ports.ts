@@ -5,6 +5,7 @@ import type { ConsensusSimCase, ConsensusSimResult } from '#src/sim/consensus/ru
 import type { ConsensusCoreChoice, CoreMaker } from '#src/sim/cores/core.ts';
 import type { ConsensusCoreTiming } from '#src/sim/cores/kontiki.ts';
 import type { SimHost } from '#src/sim/engine.ts';
+import type { ModuleCalls } from '#src/sim/module-calls.ts';
 
 export interface SimulatedRunPorts {
   loadRaftRules(path: string | undefined): Promise<Partial<RaftRules> | undefined>;
@@ -17,7 +18,7 @@ export interface SimulatedRunPorts {
   readText(path: string): Promise<string>;
   createSimHost(): SimHost & { close(): void };
   runAsyncSimulation<T>(play: (settle: () => Promise<void>) => Promise<T>): Promise<T>;
-  runConsensusCase(run: ConsensusSimCase): Promise<ConsensusSimResult>;
+  runConsensusCase(run: ConsensusSimCase, counts?: { ruleCalls: ModuleCalls }): Promise<ConsensusSimResult>;
   /** Real time, which bounds the shrinking. */
   nowMs(): number;
 }

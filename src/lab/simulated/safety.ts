@@ -10,6 +10,7 @@ import type { ShrunkFailingRun } from '#src/lab/measurement/results.ts';
 import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { type ConsensusSimCase, type ConsensusSimResult, randomConsensusSimCase } from '#src/sim/consensus/run.ts';
 import { shrinkConsensusCase } from '#src/sim/consensus/shrink.ts';
+import { type ModuleCalls, withCountedRules } from '#src/sim/module-calls.ts';
 import { formatViolationReasons, runEndingForViolations } from './load.ts';
 import type { SimulatedRunPorts } from './ports.ts';
 
@@ -17,17 +18,26 @@ const SHRINK_RUNS_MAX = 120;
 /** The real-time limit for shrinking a failing simulator test case. */
 export const FAILURE_SHRINK_MS_MAX = 60_000;
 
-export async function runWithRandomFaults(ports: SimulatedRunPorts, run: ExperimentRun): Promise<ExperimentRunOutcome> {
-  if (run.hunt?.tier === 'nodes') return huntNodes(ports, run);
-  const result = await ports.runConsensusCase(caseOf(run));
+export async function runWithRandomFaults(
+  ports: SimulatedRunPorts,
+  run: ExperimentRun,
+  ruleCalls: ModuleCalls = {},
+): Promise<ExperimentRunOutcome> {
+  if (run.hunt?.tier === 'nodes') return huntNodes(ports, run, ruleCalls);
+  const result = await ports.runConsensusCase(caseOf(run), { ruleCalls });
   return outcomeOf(run, { ...result, counts: { ...result.counts } });
 }
 
-async function huntNodes(ports: SimulatedRunPorts, run: ExperimentRun): Promise<ExperimentRunOutcome> {
+async function huntNodes(
+  ports: SimulatedRunPorts,
+  run: ExperimentRun,
+  ruleCalls: ModuleCalls,
+): Promise<ExperimentRunOutcome> {
   const { seed, variant, hunt } = run;
   // Imported on demand, as in `kontiki sim`.
   const { runSimulation } = await import('#src/sim/run.ts');
-  const own = { rules: await ports.loadRaftRules(variant.rules), replica: replicaSettingsOfVariant(variant.settings) };
+  const rules = withCountedRules(await ports.loadRaftRules(variant.rules), ruleCalls);
+  const own = { rules, replica: replicaSettingsOfVariant(variant.settings) };
   const mutations = variant.mutations as ReplicaPlantedBug[];
   const result = await ports.runAsyncSimulation((settle) =>
     runSimulation({ seed, profile: hunt?.profile ?? 'flaky', mutations, variant: own, settle }),

@@ -77,11 +77,11 @@ export class StoryRecorder {
 
   async #send(...request: Parameters<TestbedApiClient['send']>): ReturnType<TestbedApiClient['send']> {
     const { time } = this.cluster;
-    const [method, path] = request;
+    const [method, path, sent, type] = request;
     const endMs = time.nowMs() + ANSWER_MS_MAX;
     for (let isRepeated = false; time.nowMs() < endMs && !this.#isStopped; isRepeated = true) {
       const turn = this.#turn;
-      const { status, body } = await this.#api.call(turn, ...request);
+      const { status, body } = await this.#api.call(turn, method, path, sent, type, { isOfUser: true });
       // The attempt whose answer was lost has deleted it.
       if (isRepeated && method === 'DELETE' && status === 404) return { code: 200, body };
       if (status > 0 && status < 500 && status !== 429) return { code: status, body };

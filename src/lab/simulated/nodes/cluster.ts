@@ -18,6 +18,7 @@ import {
   type DeterministicRunner,
   wrapDeterministically,
 } from '#src/sim/deterministic-code.ts';
+import type { ModuleCalls } from '#src/sim/module-calls.ts';
 import { contentTypeOf, type ExperimentApi, placeClients } from '../experiment-api.ts';
 import { createSimPolicyRunner } from '../policies.ts';
 import { WaterfallMeter } from '../waterfall-meter.ts';
@@ -36,6 +37,8 @@ const WATCH_HEAD_MS = 3000;
 export interface VariantModules {
   policy?: unknown;
   lifecycle?: unknown;
+  /** Gets the calls of `lifecycle`. */
+  lifecycleCalls?: ModuleCalls;
   rules?: Partial<RaftRules> | undefined;
   core?: CoreMaker | undefined;
 }
@@ -86,7 +89,11 @@ export class ExperimentCluster {
         machines:
           variant.lifecycle === undefined
             ? undefined
-            : loadStateMachineOverrides(modules.lifecycle, { run: asActor, onFault }),
+            : loadStateMachineOverrides(modules.lifecycle, {
+                run: asActor,
+                onFault,
+                calls: modules.lifecycleCalls ?? {},
+              }),
         onRefusal: ({ verb }) => void (this.refusedCreates += verb === 'create' ? 1 : 0),
       },
       stepsOf: (name, clock) => this.waterfall?.recorderOf(name, clock),
@@ -178,11 +185,11 @@ export class ExperimentCluster {
     const near: Omit<ExperimentApi, 'travelBack'> = {
       nowMs: () => world.nowMs(),
       wait: (ms) => new Promise((resolve) => void world.after(ms, resolve)),
-      async call(turn, method, path, body, type = contentTypeOf(method)) {
+      async call(turn, method, path, body, type = contentTypeOf(method), options) {
         // Writes are charged where they are proposed, together with those of controllers (replicas.ts).
         if (work !== undefined && method === 'GET')
           await new Promise<void>((resolve) => work.request(nodeAt(turn).name, { count: 1, bytes: 0 }, resolve));
-        return await clients[turn % nodes.length]!.send(method, path, body, type);
+        return await clients[turn % nodes.length]!.send(method, path, body, type, options);
       },
       open: (turn, path) =>
         http.open({
