@@ -65,6 +65,51 @@ for (const [title, text, expected, absent] of [
     'faults: [{ at: 2s, kill: n1 }]',
     /^\? .*not judged[^]*never happens/,
   ],
+  ...['staleReads', 'refusedReads', 'reads', 'idleFaults'].map(
+    (measure) =>
+      [
+        `does not judge an expect on ${measure} with nothing to count`,
+        `${WRITES}\nexpect: { measure: ${measure}, below: 1 }`,
+        /^\? .*not judged: .*nothing to count/,
+      ] as const,
+  ),
+  [
+    'does not judge an expect on unknownWrites without writes',
+    'expect: { measure: unknownWrites, below: 1 }',
+    /^\? .*nothing to count/,
+  ],
+  ['judges a count of 0 among some writes', `${WRITES}\nexpect: { measure: unknownWrites, below: 1 }`, /^✔/],
+  [
+    'does not judge a fault of size 0',
+    'faults: [{ at: 500ms, slow-link: leader, by: 0ms }]',
+    /^\? .*has acted in no run: its size is 0/,
+  ],
+  [
+    'takes the size 0 as the control of a series',
+    'faults: [{ at: 500ms, slow-link: leader }]\nvary: { faults.by: [0ms, 5ms] }',
+    /^✔/,
+  ],
+  [
+    'does not judge rules that are never called',
+    'rules: ./rules/patient-voters.ts',
+    /^\? .*not judged: nothing of patient-voters.ts was ever called[^]*never applied: completes of patient-voters.ts/,
+  ],
+  ['judges rules that are called', 'rules: ./rules/paper.ts', /^✔/],
+  [
+    'does not judge a policy that is never called',
+    'tier: nodes\nmembers: 1\nstory: [{ sleep: 1ms }]\npolicy: ./rules/pack.ts',
+    /^\? .*not judged: nothing of pack.ts was ever called/,
+  ],
+  [
+    'calls a step that the API refuses a mistake',
+    'tier: nodes\nmembers: 1\nstory: [{ patch: ns/default, with: { spce: {} } }]',
+    /^\? .*mistake in the experiment: .*unknown field/,
+  ],
+  [
+    'does not judge a wait for the deletion of what never existed',
+    'tier: nodes\nmembers: 1\nstory: [{ wait: cm/typo, until: deleted }]',
+    /^\? .*not judged: .*there never was such an object/,
+  ],
 ] as const)
   test.serial(`a verdict ${title}`, async (t) => {
     const file = `duration: 1s\n${text}`;

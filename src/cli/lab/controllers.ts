@@ -12,8 +12,8 @@ import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import { importUserModule } from '#src/drivers/user-modules.ts';
 import { type ControllerTrial, runControllerTrial } from '#src/lab/controllers/controllers.ts';
 import { judgeControllerTrial } from '#src/lab/controllers/evidence.ts';
-import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
-import type { ControllerExperiment, ControllerVariant } from '#src/lab/controllers/experiment.ts';
+import { createDifferenceFilter, describeIdleIgnores } from '#src/lab/controllers/excuses.ts';
+import type { ControllerExperiment, ControllerVariant, IgnoredDifference } from '#src/lab/controllers/experiment.ts';
 import { isSimulatedController, readControllerExperiment } from '#src/lab/controllers/read.ts';
 import type { ClusterInvariant } from '#src/lab/controllers/run.ts';
 import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
@@ -76,16 +76,22 @@ export async function controllerExperimentCommand(
           again.set(finding, replayCommandOf(file));
           writer.print(`${formatControllerFinding(finding, steps)[0]} (${file})`);
         };
-        const seen = await runControllerTrial({ ...(await trialOf(variant, seed)), ...nextShare(), onFinding });
+        const trial = await trialOf(variant, seed);
+        const matched = new Set<IgnoredDifference>();
+        const excuse = createDifferenceFilter(experiment.ignore, matched);
+        const seen = await runControllerTrial({ ...trial, ...nextShare(), excuse, onFinding });
         const title = `${titleOf(experiment, variant)}${count > 1 ? `, seed ${seed}` : ''}`;
         const verdict = judgeControllerTrial(seen, {
           ...experiment,
           variant,
           title,
           again,
+          doubts: trial.story.doubts?.() ?? [],
           tookMs: performance.now() - startedMs,
         });
-        writer.add(verdict, experiment.idleNotes);
+        // A trial that has not passed may have ended before the difference that an entry is for.
+        const idleIgnores = verdict.outcome === 'passed' ? describeIdleIgnores(experiment.ignore, matched) : [];
+        writer.add(verdict, [...experiment.idleNotes, ...idleIgnores]);
         results.push({ variant: variant.name, seed, outcome: verdict.outcome, verdict: withFormerFaultNames(seen) });
       }
     }

@@ -22,7 +22,7 @@ import {
 } from './run.ts';
 import type { ControllerLabTarget } from './stage.ts';
 import { type ControllerRunWaitTimes, type ControllerTimingSetup, WaitTimeEstimator } from './timing.ts';
-import type { ControllerRunTrace } from './trace.ts';
+import { type ControllerRunTrace, isWaitInVain } from './trace.ts';
 import type { ControllerFinding, ControllerVerdict } from './verdict.ts';
 
 export type { ControllerFinding, ControllerVerdict } from './verdict.ts';
@@ -96,6 +96,7 @@ class Examination {
   constructor(trial: ControllerTrial) {
     this.#trial = trial;
     this.#timing = new WaitTimeEstimator(trial);
+    if (trial.story.hasWaits === true) this.#checks.set('waits', { name: 'waits', unit: 'run', applied: 0 });
     for (const name of Object.keys(trial.invariants ?? {}))
       this.#checks.set(name, { name, unit: 'state', applied: 0, isRequired: true });
   }
@@ -136,6 +137,8 @@ class Examination {
     if (waits === undefined) return undefined;
     try {
       const trace = await this.#run(0, waits);
+      // As below: the wait may rely on short steps.
+      if (trace.differences.some(isWaitInVain)) return undefined;
       this.#timing.notePause(trace.longestPauseMs);
       return trace;
     } catch (error) {

@@ -24,7 +24,10 @@ export interface ControllerScenario {
   readonly models?: readonly string[];
   /** Runs before the controller starts. */
   prepare(scene: ControllerScenarioContext): Promise<void>;
-  /** Runs the steps of the scenario. Faults: LAB_STORY if a step cannot be executed. */
+  hasWaits?: boolean;
+  /** Says which of its steps have meant nothing in all runs so far. */
+  doubts?(): string[];
+  /** Runs the steps of the scenario. Faults: LAB_STORY if a step cannot be executed, LAB_WAIT for a wait in vain. */
   play(scene: ControllerScenarioContext): Promise<void>;
 }
 
@@ -95,9 +98,16 @@ export class ControllerRun {
       await Promise.race([this.#failure.promise, this.#playStory()]);
     } catch (error) {
       if (isFault(error, 'LAB_THREW')) this.#differences = [abnormal('controller', 'error', error.message)];
-      else if (isFault(error, 'LAB_STORY') && this.#injector.reachedInStep !== undefined)
+      else if (
+        isFault(error) &&
+        ['LAB_STORY', 'LAB_WAIT'].includes(error.code) &&
+        this.#injector.reachedInStep !== undefined
+      )
         this.#differences = [abnormal('story', 'error', error.message)];
-      else if (!isFault(error, 'LAB_DIFFERS')) throw error;
+      else if (isFault(error, 'LAB_WAIT')) {
+        this.#countWaits();
+        this.#differences = [abnormal('story', 'waits', error.message)];
+      } else if (!isFault(error, 'LAB_DIFFERS')) throw error;
     } finally {
       // This also stops the fake nodes, which would otherwise write into the next run on a real cluster.
       this.#cluster.listeners.clear();
@@ -141,6 +151,11 @@ export class ControllerRun {
     await this.#injector.start();
     await this.#endStep('the controller starts');
     await story.play(scene);
+    this.#countWaits();
+  }
+
+  #countWaits(): void {
+    if (this.#setup.story.hasWaits === true) this.#setup.checks.get('waits')!.applied += 1;
   }
 
   async #endStep(title: string): Promise<void> {

@@ -2,7 +2,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { ResourceDiscovery } from '#src/lab/story/discovery.ts';
 import { StoryPlayer } from '#src/lab/story/player.ts';
-import { titleOfStep } from '#src/sim/story/steps.ts';
+import { awaitsDeletion, describeUnseenDeletion, type StepOf, titleOfStep } from '#src/sim/story/steps.ts';
 import type { ControllerExperiment, ControllerVariant } from './experiment.ts';
 import { FakeNodes } from '#src/lab/story/pretended-nodes.ts';
 import type { ControllerScenario, ControllerScenarioContext } from './run.ts';
@@ -24,7 +24,12 @@ export function buildControllerScenario(
     metadata?.name === controller.name &&
     (metadata.namespace ?? 'default') === controller.namespace;
   const hasFakeNodes = experiment.pods === 'pretended';
+  /** For each wait for a deletion that has ended: whether any run has had its object. */
+  const deletions = new Map<StepOf<'wait'>, boolean>();
   return {
+    hasWaits: experiment.story.some((step) => step.do === 'wait'),
+    doubts: () =>
+      [...deletions].flatMap(([step, isSeen]) => (isSeen ? [] : describeUnseenDeletion(step, experiment.story))),
     models: hasFakeNodes ? FakeNodes.models : [],
     async prepare(scene) {
       const { cluster, failed } = scene;
@@ -42,7 +47,10 @@ export function buildControllerScenario(
     },
     async play(scene) {
       for (const [at, step] of experiment.story.entries()) {
-        await players.get(scene)!.take(step, `step ${at + 1} (${titleOfStep(step)})`);
+        const player = players.get(scene)!;
+        await player.take(step, `step ${at + 1} (${titleOfStep(step)})`);
+        if (awaitsDeletion(step))
+          deletions.set(step, (await player.hasSeenTargetOf(step)) || deletions.get(step) === true);
         await scene.endStep(titleOfStep(step));
       }
     },

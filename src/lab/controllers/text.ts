@@ -1,7 +1,7 @@
 /** Formats the verdicts of controller experiments as text. */
 import { assertUnreachable } from '#src/base/fault.ts';
 import type { PlannedControllerFault } from './faults.ts';
-import type { RunDifference } from './trace.ts';
+import { type RunDifference, isWaitInVain } from './trace.ts';
 import {
   type ControllerFinding,
   type ControllerVerdict,
@@ -44,6 +44,7 @@ export function describeDifference({ object, field, expected, found }: RunDiffer
   const to = from + VALUE_CHARACTERS_MAX;
   const short = (text: string): string =>
     `${from > 0 ? '…' : ''}${text.slice(from, to)}${text.length > to ? '…' : ''}`.replaceAll('\n', '\\n');
+  if (isWaitInVain({ object, field })) return `${field}: ${found}`;
   if (expected === '' && !object.includes('/')) return `${object} ${field}: ${found}`;
   if (Object.hasOwn(COUNTED, field)) return `${object}: ${found} ${COUNTED[field]}, without faults ${expected}`;
   return `${object} ${field}: ${short(found)}, without faults ${short(expected)}`;

@@ -18,6 +18,7 @@ export interface RunDifference {
 
 /** A missing or extra object differs in several counts, which are one cause. */
 export function causeOfDifference({ object, field }: RunDifference, fault: { kind: string } | undefined): string {
+  if (isWaitInVain({ object, field })) return field;
   const what = object === 'invariant' ? field : `${/^(created|deleted)$/.test(field) ? 'count' : field} of ${object}`;
   return fault === undefined || object === 'invariant' ? what : `${what} after ${fault.kind}`;
 }
@@ -37,3 +38,7 @@ export interface ControllerRunTrace {
   accepted: string[];
   excused: (RunDifference & { reason: string })[];
 }
+
+/** True for a `wait` that has not ended although no fault had begun: a finding of the check `waits`. */
+export const isWaitInVain = ({ object, field }: Pick<RunDifference, 'object' | 'field'>): boolean =>
+  object === 'story' && field === 'waits';

@@ -3,16 +3,22 @@
  * order of their revisions, so each state that it judges is one that the store has had. Pure.
  */
 import { COMPLETION_INDEX_KEY } from '#actors/job/pods.ts';
-import { controllerOf, isConditionTrue, type KubeObject } from '#src/api/object.ts';
+import { controllerOf, deepEqual, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { OUT_OF_SERVICE_TAINT } from '#src/api/well-known.ts';
-import type { StoryChecks } from '#src/search/actors/checks.ts';
-import { isServingPod, listNewlyRolledOut, type StoryView } from '#src/search/actors/guarantees.ts';
+import { CONVERGES, type StoryChecks } from '#src/search/actors/checks.ts';
+import {
+  countContainerCrashes,
+  isServingPod,
+  listNewlyRolledOut,
+  type StoryView,
+} from '#src/search/actors/guarantees.ts';
 import { FIRST_STORY_FACTS, type StoryFacts } from '#src/search/actors/history.ts';
 import { LANE_KINDS } from '#src/search/actors/objects.ts';
 import type { ActorFaultCounts, ActorStory } from '#src/search/actors/story.ts';
 import type { StoryAnswer } from '#src/search/actors/tally.ts';
+import { broken } from '#src/sim/check.ts';
 import { isSameObject, manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
 import type { RecordedChange } from './recorder.ts';
 
@@ -54,6 +60,8 @@ export class StoryWalk {
   readonly objects = new Map<string, KubeObject>();
   readonly #story: ActorStory;
   readonly #asked = new Map<string, (KubeObject | undefined)[]>();
+  /** By uid: how often the user has changed a Pod's containers in place, which restarts them. */
+  readonly #podEdits = new Map<string | undefined, number>();
   #isEstablished = false;
 
   constructor(story: ActorStory) {
@@ -77,6 +85,37 @@ export class StoryWalk {
     const view = this.#view(isQuiet);
     const own = this.#isEstablished ? checks.askInvariants(view, () => [...this.objects.values()]) : [];
     return [...checks.askGuarantees(view), ...own];
+  }
+
+  /**
+   * Returns a broken `converges` for each Pod with a crash that no fault or step explains. A real container that keeps
+   * crashing is ready between its crashes, for long enough to look like rest. Pretended ones crash only by a fault.
+   */
+  listUnprovokedCrashes(): StoryAnswer[] {
+    if (this.#story.pods !== 'real') return [];
+    const named = new Set(manifestsOfStory(this.#story).map(titleOfObject));
+    return this.#view(true)
+      .all<Pod>('Pod')
+      .flatMap((pod) => {
+        const { metadata, status } = pod;
+        if (metadata.deletionTimestamp !== undefined || isConditionTrue(status?.conditions, 'DisruptionTarget'))
+          return [];
+        const crashes = countContainerCrashes(pod);
+        // Real Pods run on the servers, so each kill of a leader may cost a container its life.
+        if (crashes <= this.facts.faults.leaderChanges + (this.#podEdits.get(metadata.uid) ?? 0)) return [];
+        const title = titleOfObject(this.#workloadOf(pod));
+        const times = crashes === 1 ? 'once' : `${crashes} times`;
+        const why = `a container of ${titleOfObject(pod)} has crashed or was restarted ${times}, which no fault explains`;
+        return { rule: CONVERGES, subject: named.has(title) ? title : undefined, answer: broken(why) };
+      });
+  }
+
+  #workloadOf(object: KubeObject): KubeObject {
+    const { kind = '', name = '' } = controllerOf(object) ?? {};
+    const owner = this.objects.get(keyOf({ kind, metadata: { ...object.metadata, name } }));
+    if (owner === undefined) return object;
+    // No built-in workload is more than two steps above its Pods.
+    return object.kind === 'Pod' ? this.#workloadOf(owner) : owner;
   }
 
   #view(isQuiet: boolean): StoryView {
@@ -116,6 +155,8 @@ export class StoryWalk {
     if (before === undefined) return;
     const { disturbed, lostNodes, abandoned } = this.facts;
     const { metadata, spec, status } = after ?? before;
+    if (!deepEqual(before.spec?.containers, spec?.containers))
+      this.#podEdits.set(metadata.uid, (this.#podEdits.get(metadata.uid) ?? 0) + 1);
     const nodeName = spec?.nodeName ?? '';
     const isDeleted = after === undefined || metadata.deletionTimestamp !== undefined;
     const isTakenAway = isDeleted

@@ -2,7 +2,15 @@
 import { assert, Fault } from '#src/base/fault.ts';
 import type { ExperimentRunOutcome, ExperimentWorld, MeasuredStorySpec } from '#src/lab/measurement/experiment.ts';
 import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';
-import { type StepOf, type StoryStep, titleOfObject, titleOfStep, whatWaitLacks } from '#src/sim/story/steps.ts';
+import {
+  awaitsDeletion,
+  describeUnseenDeletion,
+  type StepOf,
+  type StoryStep,
+  titleOfObject,
+  titleOfStep,
+  whatWaitLacks,
+} from '#src/sim/story/steps.ts';
 import { CONVERGING_KINDS, findUnconverged } from './convergence.ts';
 import { ObservedCluster } from './observed.ts';
 import { StoryPlayer } from './player.ts';
@@ -16,7 +24,7 @@ const POLL_MS = 500;
 export class MeasuredStory {
   /** The newest state that any member has shown, so that no time depends on which member a fault hits. */
   readonly cluster: ObservedCluster;
-  /** The first error of the story or of its watches: LAB_STORY for a mistake, or LAB_CLUSTER. */
+  /** The first error of the story or of its watches: LAB_STORY for a mistake, LAB_WAIT or LAB_CLUSTER. */
   failure: Error | undefined;
   readonly #spec: MeasuredStorySpec;
   readonly #recorders: StoryRecorder[];
@@ -63,6 +71,7 @@ export class MeasuredStory {
   /** Applies `setup`, and waits until it has converged. Faults: LAB_STORY, LAB_CLUSTER. */
   async setUp(): Promise<void> {
     for (const kind of [...CONVERGING_KINDS, 'PersistentVolumeClaim']) await this.#follow(kind);
+    await this.#player.followAwaitedDeletions(this.#spec.steps);
     await this.#player.createNamespacesOf(this.#spec);
     await this.#player.take({ do: 'apply', objects: this.#spec.setup }, 'setup');
     if (await this.#until(() => this.#hasConverged(), STORY_SETUP_MS)) return;
@@ -117,7 +126,11 @@ export class MeasuredStory {
     const select = await this.#player.selectorOf(step);
     const isCaughtUp = (): boolean =>
       this.#written.entries().every(([uid, revision]) => revision === Infinity || this.#hasSeen(uid, revision));
-    return await this.#until(() => isCaughtUp() && whatWaitLacks(step, select()) === undefined, step.timeoutMs);
+    const isMet = await this.#until(() => isCaughtUp() && whatWaitLacks(step, select()) === undefined, step.timeoutMs);
+    // The run is not measured, since the step's time would be that of no deletion.
+    if (isMet && awaitsDeletion(step) && !(await this.#player.hasSeenTargetOf(step)))
+      throw new Fault('LAB_WAIT', describeUnseenDeletion(step, this.#spec.steps), 'never');
+    return isMet;
   }
 
   /** Discovery is no part of a step's time. A kind that the step itself defines cannot be looked up before. */

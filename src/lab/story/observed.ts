@@ -24,6 +24,8 @@ export interface ObservedClusterSnapshot {
 
 export class ObservedCluster implements WatchedCluster<ObservedObject> {
   readonly objects = new Map<string, ObservedObject>();
+  /** Each object that there has been, once for each set of labels that it has had. */
+  readonly everSeen = new Map<string, ObservedObject>();
   readonly listeners = new Set<ObservedObjectListener<ObservedObject>>();
   readonly time: TestbedClock;
   readonly send: TestbedApiClient['send'];
@@ -58,6 +60,7 @@ export class ObservedCluster implements WatchedCluster<ObservedObject> {
     const text = isGone ? '' : contentOf(object);
     if (this.#texts.get(uid) !== text) {
       this.#texts.set(uid, text);
+      this.everSeen.set(`${uid} ${JSON.stringify(object.metadata.labels)}`, object);
       this.lastChanged = object;
       this.touch();
     }

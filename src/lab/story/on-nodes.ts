@@ -107,6 +107,7 @@ class NodesRun {
 
   async play(): Promise<LabFinding[]> {
     const { story, seed } = this.#setup;
+    await this.#player.followAwaitedDeletions(story.steps);
     await this.#player.createNamespacesOf(story);
     await this.#player.take({ do: 'apply', objects: story.setup }, 'setup');
     await this.#rest();
@@ -137,9 +138,10 @@ class NodesRun {
       await this.#player.selectorOf(step);
       const answer = await this.#player.take(step, place).then(
         () => HOLDS,
-        (error: unknown) => (isFault(error, 'LAB_STORY') ? broken(error.message) : Promise.reject(error as Error)),
+        (error: unknown) => (isFault(error, 'LAB_WAIT') ? broken(error.message) : Promise.reject(error as Error)),
       );
       this.#wait = { rule: WAITS, answer };
+      if (await this.#player.hasSeenTargetOf(step)) this.#setup.tally.unseenDeletions.delete(step);
       return answer === HOLDS ? this.#mark(mark) : undefined;
     }
     const select = 'target' in step ? await this.#player.selectorOf(step) : undefined;
@@ -278,7 +280,9 @@ class NodesRun {
     for (const [at, entry] of history.entries()) {
       walk.pass(entry);
       const isLast = at === history.length - 1;
-      const answers = walk.ask(checks, { isQuiet: 'what' in entry && entry.what === 'rest' });
+      const isQuiet = 'what' in entry && entry.what === 'rest';
+      // No wait undoes a crash, so `#rest` does not ask for them.
+      const answers = [...walk.ask(checks, { isQuiet }), ...(isQuiet ? walk.listUnprovokedCrashes() : [])];
       const judgement = tally.judge([...answers, ...(isLast && this.#wait ? [this.#wait] : [])]);
       tally.count(judgement, walk.facts);
       for (const { rule, cause = rule, message } of judgement.violations)

@@ -1,8 +1,10 @@
 /** Takes the steps of a story through the API of a cluster, simulated or real. */
+import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { computeApplyPatch } from '#src/api/patch/apply-patch.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import {
+  awaitsDeletion,
   CASCADES,
   containsFields,
   patchOfStep,
@@ -51,12 +53,13 @@ export class StoryPlayer {
     this.#parts = parts;
   }
 
-  /** Faults: LAB_STORY, whose message begins with `place`. */
+  /** Faults: LAB_STORY, and LAB_WAIT for a `wait` in vain. Their messages begin with `place`. */
   async take(step: StoryStep, place: string): Promise<void> {
     try {
       await this.#take(step);
     } catch (error) {
-      throw isFault(error, 'LAB_STORY') ? new Fault('LAB_STORY', `${place}: ${error.message}`, 'never') : error;
+      const isOfStep = isFault(error) && ['LAB_STORY', 'LAB_WAIT'].includes(error.code);
+      throw isOfStep ? new Fault(error.code, `${place}: ${error.message}`, 'never') : error;
     }
   }
 
@@ -143,22 +146,44 @@ export class StoryPlayer {
     listeners.add(look);
     for (; time.nowMs() <= sinceMs() + timeoutMs; await time.sleep(POLL_MS)) if (lack === undefined) break;
     listeners.delete(look);
-    if (lack !== undefined) throw new Fault('LAB_STORY', `${lack} after ${timeoutMs / 1000}s`, 'never');
+    if (lack !== undefined) throw new Fault('LAB_WAIT', `${lack} after ${timeoutMs / 1000}s`, 'never');
   }
 
   /** Returns a function that lists the objects which a step means at that moment. Faults: LAB_STORY. */
-  async selectorOf({ target, namespace = 'default', selector = {} }: StepTarget): Promise<() => ObservedObject[]> {
-    const [kind = '', name] = target.split('/');
-    await this.#parts.follow?.(kind);
-    const resource = await this.#parts.discovery.find(this.#cluster, kind);
-    return () =>
-      [...this.#cluster.objects.values()].filter(
-        (object) =>
-          object.kind === resource.kind &&
-          (!resource.namespaced || object.metadata.namespace === namespace) &&
-          (name === undefined || object.metadata.name === name) &&
-          containsFields(object.metadata.labels ?? {}, selector),
-      );
+  async selectorOf(step: StepTarget): Promise<() => ObservedObject[]> {
+    const isMeant = await this.#matcherOf(step);
+    return () => [...this.#cluster.objects.values()].filter(isMeant);
+  }
+
+  /** True if the run has had an object that the step means, now or earlier. */
+  async hasSeenTargetOf(step: StepTarget): Promise<boolean> {
+    const isMeant = await this.#matcherOf(step);
+    // The watch may not have brought the story's own writes yet.
+    return [...this.#cluster.everSeen.values(), ...[...this.#versions.values()].flat()].some(isMeant);
+  }
+
+  /** What a controller creates and deletes would be gone unseen, if its kind were followed only from the `wait` on. */
+  async followAwaitedDeletions(steps: readonly StoryStep[]): Promise<void> {
+    for (const { target } of steps.filter(awaitsDeletion)) {
+      const [word = ''] = target.split('/');
+      // A custom kind is not defined yet. It is followed from the step that applies an object of it.
+      if (BUILT_IN_KINDS.some(({ kind }) => kind === word)) await this.#parts.follow?.(word);
+    }
+  }
+
+  async #matcherOf({
+    target,
+    namespace = 'default',
+    selector = {},
+  }: StepTarget): Promise<(one: KubeObject) => boolean> {
+    const [word = '', name] = target.split('/');
+    await this.#parts.follow?.(word);
+    const resource = await this.#parts.discovery.find(this.#cluster, word);
+    return ({ kind, metadata }) =>
+      kind === resource.kind &&
+      (!resource.namespaced || metadata?.namespace === namespace) &&
+      (name === undefined || metadata?.name === name) &&
+      containsFields(metadata?.labels ?? {}, selector);
   }
 
   async #require(step: StepTarget): Promise<ObservedObject[]> {

@@ -122,9 +122,6 @@ function refuseWhatCannotAct(story: ActorStory, top: StoryFields): void {
   const { setup, steps, faults, neverReady, require = [], waive } = story;
   if (manifestsOfStory(story).length === 0)
     top.setup.fail("is missing; it must be a list of manifests, unless 'story' applies some");
-  for (const step of steps)
-    if (step.do === 'wait' && step.until === '"deleted"' && !mayExist(step.target, story))
-      top.story.fail(`waits until ${step.target} is deleted, and no manifest leads to such an object; check its name`);
   const written = JSON.stringify([setup, steps]).replaceAll('\\"', '"');
   for (const image of neverReady.filter(
     (one) => !written.includes(`"image":"${one}"`) && !written.includes(`"to":"${one}"`),
@@ -144,13 +141,4 @@ function refuseWhatCannotAct(story: ActorStory, top: StoryFields): void {
     top.pods.fail(
       "is 'real', so Pods run on the three servers; leave out 'nodes', 'neverReady', 'lose', 'lost-node' and 'container-crash'",
     );
-}
-
-/** True for a manifest's object, and for the names that controllers derive from one, such as `db-0` and `data-db-0`. */
-function mayExist(target: string, story: ActorStory): boolean {
-  const [kind, name] = target.split('/');
-  if (name === undefined || kind === 'Node') return true;
-  return manifestsOfStory(story).some(
-    ({ metadata }) => `-${name}-`.includes(`-${metadata?.name}-`) || name === metadata?.namespace,
-  );
 }

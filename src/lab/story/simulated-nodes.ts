@@ -27,7 +27,11 @@ export async function playStoryOnSimulatedNodes(
   const subject = { settings: {}, mutations: [], nodeFaults: [], locate: () => undefined };
   const { world, variants } = readExperiment('', `{ tier: nodes, agents: ${story.nodes} }`, subject);
   const variant = { ...variants[0]!, lifecycle: story.lifecycle, without: [...story.without] };
-  const cluster = new ExperimentCluster({ world, variant, seed }, { lifecycle }, settle);
+  const cluster = new ExperimentCluster(
+    { world, variant, seed },
+    { lifecycle, lifecycleCalls: setup.tally.lifecycleCalls },
+    settle,
+  );
   const { sim, moduleFaults } = cluster;
   for (const [at, { config }] of sim.agents.entries()) config.name = storyNodeName(at);
   let ended: Promise<LabFinding[]> | undefined;

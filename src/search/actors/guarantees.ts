@@ -55,6 +55,8 @@ const whenQuiet =
   };
 
 export const NOT_AT_REST = notApplicable('it never came to rest');
+/** Nodes are always there, so this is the reason for `converges` only if no workload gives one. */
+export const NO_LOST_NODE = notApplicable('no workload is at rest, and no node was lost');
 const DISTURBED = notApplicable('a Pod was lost');
 const NOT_DONE = notApplicable('it never said that it was done');
 const WAITS_FOR_POD = notApplicable('it waits for a Pod that is lost or never ready');
@@ -360,7 +362,7 @@ function checkEvictions(node: Node, view: StoryView): CheckAnswer {
 }
 
 function checkNodeAtRest(node: Node, view: StoryView): CheckAnswer {
-  if (!((node.metadata.name ?? '') in view.facts.lostNodes)) return notApplicable('no node was lost');
+  if (!((node.metadata.name ?? '') in view.facts.lostNodes)) return NO_LOST_NODE;
   const isOff = node.spec?.taints?.some(({ key }) => key === OUT_OF_SERVICE_TAINT) === true;
   const isLeft = (pod: Pod): boolean =>
     isServingPod(pod) || (isLive(pod) ? unreachableSecondsOf(pod) < Infinity : isOff && !hasEnded(pod));
@@ -370,6 +372,19 @@ function checkNodeAtRest(node: Node, view: StoryView): CheckAnswer {
 
 const NO_CRASH = notApplicable('no container crashed');
 
+/** Returns how often the Pod's worst container has failed or was restarted. */
+export function countContainerCrashes({ status = {} }: Pod): number {
+  const { containerStatuses = [], initContainerStatuses = [], phase } = status;
+  const counts = [...containerStatuses, ...initContainerStatuses].map((one, at) => {
+    // A sidecar is killed when its Pod succeeds, and may then have any exit code.
+    const mayBeKilled = at >= containerStatuses.length && phase !== 'Failed';
+    const hasFailed = (one.state?.terminated?.exitCode ?? 0) !== 0 && !mayBeKilled;
+    const awaitsRestart = one.state?.waiting !== undefined && one.lastState?.terminated !== undefined;
+    return one.restartCount + (hasFailed || awaitsRestart ? 1 : 0);
+  });
+  return Math.max(0, ...counts);
+}
+
 function checkRestartPolicy(pod: Pod, view: StoryView): CheckAnswer {
   const { metadata, spec, status } = pod;
   const policy = spec?.restartPolicy;
@@ -378,7 +393,7 @@ function checkRestartPolicy(pod: Pod, view: StoryView): CheckAnswer {
   if (metadata.deletionTimestamp !== undefined || isOnLostNode(pod, view)) return NO_CRASH;
   const mustRestart = policy === 'Always' ? hasEnded(pod) : policy === 'OnFailure' && status?.phase === 'Failed';
   if (mustRestart) return broken(`has ended, although its restartPolicy is ${policy}`);
-  return view.facts.faults.crashes > 0 ? HOLDS : NO_CRASH;
+  return view.facts.faults.crashes > 0 || countContainerCrashes(pod) > 0 ? HOLDS : NO_CRASH;
 }
 
 function checkEndpoints({ metadata, spec }: Service, view: StoryView): CheckAnswer {

@@ -120,9 +120,11 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     const pool = new ObjectPool();
     const store = new StoryStore(pool, { settle, isReduced });
     const kinds = controlledKindsOf(story);
+    this.tally = options.tally ?? new StoryTally(story);
+    const calls = this.tally.lifecycleCalls;
     const machines = {
       ...(bug?.lifecycle && loadStateMachineOverrides(bug.lifecycle)),
-      ...(story.lifecycle !== undefined && loadStateMachineOverrides(modules.lifecycle)),
+      ...(story.lifecycle !== undefined && loadStateMachineOverrides(modules.lifecycle, { calls })),
     };
     this.story = story;
     this.mark = options.mark ?? (() => undefined);
@@ -150,7 +152,6 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       wake: (to, slot) => this.#leader.wake(to, slot),
     });
     this.#user = new StoryUser({ story, pool, store, surroundings: this.#surroundings });
-    this.tally = options.tally ?? new StoryTally(story);
     for (const part of [store, this.#leader, this.#surroundings])
       for (const name of part.models) this.tally.models.add(name);
     const checks = new StoryChecks(story, modules.invariants, this.tally);
@@ -224,6 +225,8 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       const draft = new StateDraft(state, events && []);
       step.take(draft);
       this.#leader.endStep(draft);
+      const { unseenDeletions } = this.tally;
+      for (const wait of unseenDeletions) if (this.#user.has(draft, wait)) unseenDeletions.delete(wait);
       if (this.#judge.isEstablished) this.#user.endWaits(draft);
       events?.push(...draft.events!);
       return draft;

@@ -1,8 +1,10 @@
 /** What the runs of one story have examined: how often each check applied, and which faults happened. */
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import type { CheckAnswer, CheckCount } from '#src/sim/check.ts';
+import { type ModuleCalls, isModuleUncalled, listUncalledParts } from '#src/sim/module-calls.ts';
+import { awaitsDeletion, describeUnseenDeletion, type StepOf } from '#src/sim/story/steps.ts';
 import type { GuaranteeViolation } from '#src/search/world.ts';
-import { NOT_AT_REST } from './guarantees.ts';
+import { NO_LOST_NODE, NOT_AT_REST } from './guarantees.ts';
 import type { StoryFacts } from './history.ts';
 import { ACTOR_FAULT_NAMES, ACTOR_FAULTS, type ActorFaultCounts, type ActorStory } from './story.ts';
 
@@ -21,12 +23,20 @@ export interface StateJudgement {
   readonly applied: readonly CheckCount[];
 }
 
+/** Most states are not at rest, and most stories lose no node, so any other reason says more. */
+const WEAK_REASONS = [undefined, ...[NOT_AT_REST, NO_LOST_NODE].map((one) => 'why' in one && one.why)];
+const rankOfReason = (why: string | undefined): number =>
+  WEAK_REASONS.includes(why) ? WEAK_REASONS.indexOf(why) : WEAK_REASONS.length;
+
 export class StoryTally {
   /** The first violation of each accepted cause. */
   readonly accepted = new Map<string, GuaranteeViolation>();
   readonly models = new Set<string>();
   /** Lines for the verdict about what the story has, and no run uses. */
   readonly notes = new Set<string>();
+  /** The waits for a deletion whose object no run has had so far. */
+  readonly unseenDeletions: Set<StepOf<'wait'>>;
+  readonly lifecycleCalls: ModuleCalls = {};
   readonly #story: ActorStory;
   /** For each rule its total under the subject undefined, and its count for each subject. */
   readonly #counts = new Map<string, Map<string | undefined, CheckCount>>();
@@ -36,6 +46,7 @@ export class StoryTally {
 
   constructor(story: ActorStory) {
     this.#story = story;
+    this.unseenDeletions = new Set(story.steps.filter(awaitsDeletion));
   }
 
   require(rule: string): void {
@@ -52,8 +63,7 @@ export class StoryTally {
       const own = this.#countOf(rule, subject);
       for (const count of [own, this.#countOf(rule, undefined)])
         if (answer.is !== 'notApplicable') applied.add(count);
-        // Most states are not at rest, so any other reason says more.
-        else if (count.whyNot === undefined || answer !== NOT_AT_REST) count.whyNot = answer.why;
+        else if (rankOfReason(answer.why) >= rankOfReason(count.whyNot)) count.whyNot = answer.why;
       if (answer.is === 'broken')
         (matchesAnyWildcard(accept, own.name) ? accepted : violations).push({
           rule,
@@ -75,16 +85,21 @@ export class StoryTally {
   /** A rule that has applied to one object says nothing of another, so those that it never applied to are listed too. */
   checks(): CheckCount[] {
     for (const rule of this.#required) this.#countOf(rule, undefined).whyNot ??= 'the story has nothing of its kind';
-    return [...this.#counts].flatMap(([rule, bySubject]) => {
+    const counts = [...this.#counts].flatMap(([rule, bySubject]) => {
       const total = bySubject.get(undefined)!;
       const left = total.applied === 0 ? [] : [...bySubject.values()].filter(({ applied }) => applied === 0);
       return [total, ...left].map((count) => ({ ...count, isRequired: this.#required.has(rule) }));
     });
+    return [...counts, ...listUncalledParts(this.lifecycleCalls)];
   }
 
   /** Names what the story has, and what never happened. */
   doubts(): string[] {
     if (this.#stepsTaken < this.#story.steps.length) return [`step ${this.#stepsTaken + 1} was never taken`];
+    if (this.unseenDeletions.size > 0)
+      return [...this.unseenDeletions].map((step) => describeUnseenDeletion(step, this.#story.steps));
+    if (isModuleUncalled(this.lifecycleCalls))
+      return [`nothing of ${this.#story.lifecycle} was ever called; give the story a step that reaches it`];
     return ACTOR_FAULT_NAMES.flatMap((name) => {
       const most = this.#faults.values().reduce((count, faults) => Math.max(count, faults[name]), 0);
       if (most >= this.#story.faults[name]) return [];

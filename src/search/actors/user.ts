@@ -147,6 +147,10 @@ export class StoryUser {
     return { lack: whatWaitLacks(step, stored === undefined ? [] : [stored.object]) };
   }
 
+  has(state: StateDraft, target: StepTarget): boolean {
+    return state.stored(this.#slotOf(target)) !== undefined;
+  }
+
   /** A `wait` ends in the first state that fits, as with a watch. Otherwise each passing state could be missed. */
   endWaits(draft: StateDraft): void {
     for (let wait = this.waitOf(draft); wait !== undefined && wait.lack === undefined; wait = this.waitOf(draft))

@@ -109,3 +109,10 @@ export function containsFields(value: unknown, wanted: unknown): boolean {
     containsFields((value as Record<string, unknown> | undefined)?.[name], one),
   );
 }
+
+export const awaitsDeletion = (step: StoryStep): step is StepOf<'wait'> =>
+  step.do === 'wait' && step.until === '"deleted"';
+
+/** Such a wait ends at once, and would hide a misspelt name. One run with the object is enough, since others may skip it. */
+export const describeUnseenDeletion = (step: StepOf<'wait'>, steps: readonly StoryStep[]): string =>
+  `step ${steps.indexOf(step) + 1} waits until ${step.target} is deleted, and there never was such an object; check its ${step.selector === undefined ? 'name' : 'selector'} and namespace`;

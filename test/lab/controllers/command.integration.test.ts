@@ -83,12 +83,45 @@ test.serial('a scenario step that fails without any injected fault is an error t
   await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ delete: deploy/web }]`)), {
     message: 'step 1 (delete Deployment/web): the API answers 404: deployments.apps "web" not found',
   });
-  await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ wait: Pod/web, timeout: 1s }]`)), {
-    message: 'step 1 (wait Pod/web): Pod/web does not exist after 1s',
-  });
   await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ patch: ns/default, with: { spce: {} } }]`)), {
     message: /^step 1 \(patch Namespace\/default\): .*unknown field "spce"/,
   });
+});
+
+test.serial('an error after the file was read is in the reports', async (t) => {
+  const [json, junit, html] = ['e.json', 'e.xml', 'e.html'].map((name) => join(folder, name)) as [
+    string,
+    string,
+    string,
+  ];
+  const path = fileWith(`${ALL}story: [{ delete: deploy/web }]`);
+  await t.throwsAsync(lab('run', path, '--json', json, '--junit', junit, '--html', html));
+  t.like(JSON.parse(readFileSync(json, 'utf8')), { outcome: 'mistake' });
+  for (const report of [junit, html]) t.regex(readFileSync(report, 'utf8'), /the API answers 404/);
+});
+
+test.serial('a wait in vain is a finding of the check waits, and replays until it ends', async (t) => {
+  const path = fileWith(`${ALL}story: [{ wait: Pod/web, timeout: 1s }]`);
+  const { code, text } = await lab('run', path, '--findings', join(folder, 'waits'));
+  t.is(code, 1);
+  t.regex(text, /^✘ experiment: waits: step 1 \(wait Pod\/web\): Pod\/web does not exist after 1s[^]*cause: "waits"/m);
+  const finding = /lab replay (\S+)/.exec(text)![1]!;
+  t.like(await lab('replay', finding), { code: 1 });
+  fileWith(`${ALL}story: [{ wait: ns/default, timeout: 1s }]`);
+  t.like(await lab('replay', finding), { code: 0 });
+});
+
+test.serial('a wait for the deletion of what never existed is not judged, and an idle ignore is named', async (t) => {
+  const set = `{ apiVersion: apps/v1, kind: ReplicaSet, metadata: { name: a }, spec: { selector: { matchLabels: { a: b } },
+    template: { metadata: { labels: { a: b } }, spec: { containers: [{ name: a, image: a }] } } } }`;
+  const play = (label: string) =>
+    lab(
+      'run',
+      fileWith(`${ALL}faults: [lost-answer]\nignore: [{ object: Nope/* }]
+story: [{ apply: ${set} }, { delete: rs/a }, { wait: Pod, selector: { a: ${label} }, until: deleted }]`),
+    );
+  t.regex((await play('typo')).text, /^\? .*not judged: step 3 waits until Pod is deleted/);
+  t.regex((await play('b')).text, /^✔.*\n +! 'ignore' has 'Nope\/\* \*', and no difference/);
 });
 
 test.serial(

@@ -36,7 +36,7 @@ story:
   - { scale: StatefulSet, selector: { app: db }, replicas: 2 }
   - { wait: sts/db, until: { status: { readyReplicas: 2 } } }
   - { patch: Pod, selector: { apps.kubernetes.io/pod-index: '1' }, with: { metadata: { labels: { a: b } } } }
-  - { wait: Pod, selector: { a: b, apps.kubernetes.io/pod-index: '0' }, until: deleted }
+  - { wait: Pod, selector: { apps.kubernetes.io/pod-index: '0' }, until: { metadata: { labels: { a: null } } } }
   - { apply: { apiVersion: v1, kind: ConfigMap, metadata: { name: c }, data: { kept: b } }, serverSide: false }
   - { wait: cm/c, until: { data: { kept: b } } }
   - { apply: { apiVersion: v1, kind: ConfigMap, metadata: { name: c }, data: { a: b } }, serverSide: true }

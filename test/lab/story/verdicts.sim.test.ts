@@ -95,6 +95,33 @@ for (const [target, flags] of Object.entries(TARGETS)) {
     t.regex((await play({ story })).text, /^✘ .*waits: /);
   });
 
+  test.serial(`${target}: a step that the API refuses is a mistake`, async (t) => {
+    const { code, text } = await play({ story: [{ patch: 'deploy/web', with: { spec: { replicas: -1 } } }] });
+    t.is(code, 2, text);
+  });
+
+  test.serial(`${target}: a wait for the deletion of what never existed is not judged`, async (t) => {
+    const typo = target === 'exhaustive' ? { wait: 'Pod/web-typo' } : { wait: 'Pod', selector: { app: 'wbe' } };
+    const story = [{ delete: 'deploy/web' }, { wait: 'deploy/web', until: 'deleted' }, { ...typo, until: 'deleted' }];
+    const { text } = await play({ story });
+    t.regex(text, /^\? .*not judged: step 3 waits until Pod.* there never was such an object/);
+    t.notRegex(text, /step 2/);
+  });
+
+  test.serial(`${target}: a lifecycle that is never called is not judged, and an idle part is named`, async (t) => {
+    const idle = 'Job: { delays: { retry: 1 } }';
+    const withLifecycle = (kinds: string) => play({ lifecycle: fileWith(`export default { ${kinds} };`, 'mjs') });
+    t.regex((await withLifecycle(idle)).text, /^\? .*not judged: nothing of .*mjs was ever called/);
+    const { text } = await withLifecycle(`${idle}, ReplicaSet: { guards: { shouldStartSlowly: () => true } }`);
+    t.regex(text, /^✔[^]*never applied:[^]*Job.delays.retry \(never called\)/);
+    t.notRegex(text, /shouldStartSlowly/);
+  });
+
+  test.serial(`${target}: an invariant that calls process.exit is a mistake`, async (t) => {
+    const { text } = await play({ invariants: invariantsWith('leaves: () => process.exit(0)') });
+    t.regex(text, /^\? .*mistake.*'leaves' threw: it called process.exit\(0\)/);
+  });
+
   test.serial(`${target}: a finding is not gone because its invariant is`, async (t) => {
     const invariants = invariantsWith('none: ({ pods }) => pods.length === 0');
     const { finding } = await play({ invariants });
@@ -103,15 +130,16 @@ for (const [target, flags] of Object.entries(TARGETS)) {
   });
 }
 
-test.serial('fewer faults than the file asks for, and a wait for a misspelt deletion, do not pass', async (t) => {
+test.serial('fewer faults than the file asks for do not pass', async (t) => {
   t.regex(
     (await lab('run', fileWith({ setup: 'service.yaml', faults: { 'lost-node': 2 }, exhaustive: { lag: 0 } }))).text,
     /not judged: only 1 lost node/,
   );
-  await t.throwsAsync(
-    lab('run', fileWith({ setup: 'one-pod.yaml', story: [{ wait: 'deploy/wbe', until: 'deleted' }] })),
-    { message: /check its name/ },
-  );
+});
+
+test.serial('a story without workloads says that converges has lacked one', async (t) => {
+  const setup = [{ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'a' } }];
+  t.regex((await lab('run', fileWith({ setup }), ...TARGETS.simulator)).text, /converges \(no workload/);
 });
 
 const UNPLACEABLE = {
