@@ -37,7 +37,8 @@ export function createHolderProbe({ ip, clock, failingMs, connect, holder, found
     if (!results.includes('failed')) return 'reached';
     // The control: if the holder's API port fails too, one of the two machines is off or cut off. That says nothing about the
     // address, and a result would count against the server long after its return.
-    const [host, port] = [hostAddressOfNode(node), nodeApiAddressOf(node)?.port];
+    const host = hostAddressOfNode(node);
+    const port = nodeApiAddressOf(node)?.port;
     if (host === undefined || port === undefined) return 'unknown';
     return (await connect({ ip: host, port }, CONNECT_MS)) === 'connected' ? 'closed' : 'unknown';
   }
