@@ -129,13 +129,14 @@ export async function searchSimGraph(
     return usedSeconds() < beganSeconds + seconds && signal?.aborted !== true;
   };
   const { states, edges, cutOff, isComplete, findings } = await exploreStateGraph(graph, { poll, judgesAll });
+  const isConfirmed = !(isComplete || findings.length > 0) || (await graph.confirm?.(() => signal?.aborted !== true));
   coverage.setups = 1;
   coverage.states = states;
   return {
     world,
     coverage,
     seconds: usedSeconds() - beganSeconds,
-    bounds: { setup, isComplete },
+    bounds: { setup, isComplete: isComplete && isConfirmed !== false },
     graph: { edges, cutOff, findings, ...graph.coverage() },
   };
 }

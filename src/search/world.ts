@@ -125,6 +125,11 @@ export interface SimStateGraph<State = unknown, Step = unknown> {
   expand(state: State): SimGraphExpansion<State, Step> | Promise<SimGraphExpansion<State, Step>>;
   /** Returns the finding for a path whose last steps form a fair cycle. */
   findingOfCycle(steps: Step[]): SimGraphFinding<Step>;
+  /**
+   * Tests, after the search, what its result rests on, and throws if that is false. Returns false if `goesOn` has ended the
+   * test early.
+   */
+  confirm?(goesOn: () => boolean): Promise<boolean>;
   /** Says what the states that were expanded so far have covered. */
   coverage(): SimGraphCoverage;
 }

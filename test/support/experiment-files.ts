@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { loadApplicationExperiment } from '#src/cli/lab/application/command.ts';
 import { loadControllerExperiment } from '#src/cli/lab/controllers.ts';
-import { experimentKindOf, parseExperimentText } from '#src/cli/lab/file.ts';
+import { experimentKindOf, namesReconcileFunction, parseExperimentText } from '#src/cli/lab/file.ts';
 import { readActorStories } from '#src/cli/sim/actor-stories.ts';
 
 /** Leaves out manifests, the files of charts, and Dask's example, whose definitions the user brings. */
@@ -17,7 +17,7 @@ export function readAnyExperiment(path: string): unknown {
   const text = readFileSync(path, 'utf8');
   const readers = {
     application: loadApplicationExperiment,
-    controller: loadControllerExperiment,
+    controller: () => loadControllerExperiment(path, namesReconcileFunction(text) ? 'reconciler' : undefined),
     story: readActorStories,
     measurement: () => parseExperimentText(path, text),
   };

@@ -23,15 +23,17 @@ import { causeOfDifference } from '#src/lab/controllers/trace.ts';
 import type { ControllerFinding } from '#src/lab/controllers/verdict.ts';
 import { createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
 import { BUILT_INS, type ControllerModule, ownController } from '#src/lab/controllers/simulated/programs.ts';
+import { storyOfReconciler } from '#src/lab/exhaustive/reconciler.ts';
 import { invariantsOfExportedFunctions, withFormerFaultNames } from '#src/lab/story/former-forms.ts';
 import type { ObservedObject } from '#src/lab/story/pretended-nodes.ts';
 import { invariantsOfModule } from '#src/sim/story/invariants.ts';
 import { runAsyncSimulation } from '../sim/event-loop.ts';
-import { readIntegerFlag, type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
-import { readExperimentFileText, storyFilesBeside } from './file.ts';
+import { readChoiceFlag, readIntegerFlag, type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
+import { namesReconcileFunction, readExperimentFileText, storyFilesBeside } from './file.ts';
 import { readLabFindingFile, writeLabFindingFile, replayCommandOf } from './finding-files.ts';
 import { createRealControllerTarget } from './real-controller/lanes.ts';
-import { refuseOtherFlags } from './run-flags.ts';
+import { refuseIdleFlags, refuseOtherFlags } from './run-flags.ts';
+import { createStoryRunner } from './story.ts';
 import { reportOfRun, VERDICT_FLAGS, VerdictWriter } from './verdict-writer.ts';
 
 /** The interval between progress lines when the output is not a terminal. */
@@ -39,11 +41,16 @@ const LINE_MS = 10_000;
 const DEFAULT_LANES_MAX = 8;
 
 /** Reads a controller experiment from its file. Faults: UsageError, LAB_FILE. */
-export function loadControllerExperiment(path: string): ControllerExperiment {
-  return readControllerExperiment(path, readExperimentFileText(path), {
-    ...storyFilesBeside(path),
-    builtIns: BUILT_INS,
-  });
+export function loadControllerExperiment(path: string, engine?: 'reconciler'): ControllerExperiment {
+  return readControllerExperiment(
+    path,
+    readExperimentFileText(path),
+    {
+      ...storyFilesBeside(path),
+      builtIns: BUILT_INS,
+    },
+    engine,
+  );
 }
 
 /** Runs a controller experiment. As in earlier releases, `path` may also be one of its findings. */
@@ -54,9 +61,16 @@ export async function controllerExperimentCommand(
 ): Promise<number> {
   const replayed = await replayControllerFinding(path, flags, signal);
   if (replayed !== undefined) return replayed;
+  const usual = namesReconcileFunction(readExperimentFileText(path)) ? 'exhaustive' : 'local';
+  if (readChoiceFlag(flags, 'target', usual, ['exhaustive', 'local']) === 'exhaustive')
+    return await searchReconciler(path, flags, signal);
+  refuseIdleFlags(flags, ['seconds'], 'is only for --target exhaustive; use --minutes');
   const experiment = loadControllerExperiment(path);
-  const only = readTextFlag(flags, 'variant', '');
-  const variants = only === '' ? experiment.variants : [variantOf(experiment, only)];
+  const variants = chosenVariantsOf(experiment, flags);
+  if ('target' in flags.values && variants.some(({ controller }) => isSimulatedController(controller)))
+    throw new UsageError(
+      "--target local needs a controller with 'run' or 'deployment'; leave it out for the simulator",
+    );
   const first = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const count = readIntegerFlag(flags, 'seeds', 1, { min: 1, max: 10_000 });
   const nextShare = timeShares(flags, variants.length * count);
@@ -97,6 +111,24 @@ export async function controllerExperimentCommand(
     }
   });
   return writer.finish({ ...experiment, ...reportOfRun(path, flags), json: () => ({ results }) });
+}
+
+async function searchReconciler(path: string, flags: ParsedFlags, signal: AbortSignal): Promise<number> {
+  const experiment = loadControllerExperiment(path, 'reconciler');
+  const variants = chosenVariantsOf(experiment, flags);
+  const { variant: _chosen, ...values } = flags.values;
+  const play = createStoryRunner({ target: 'exhaustive', flags: { ...flags, values }, signal });
+  const writer = await VerdictWriter.open(flags);
+  if (experiment.question !== '') writer.print(`${experiment.question}\n`);
+  for (const variant of variants)
+    if (!signal.aborted)
+      writer.add(await play(storyOfReconciler(experiment, variant, titleOf(experiment, variant)), [], variant));
+  return writer.finish({ ...experiment, ...reportOfRun(path, flags) });
+}
+
+function chosenVariantsOf(experiment: ControllerExperiment, flags: ParsedFlags): ControllerVariant[] {
+  const only = readTextFlag(flags, 'variant', '');
+  return only === '' ? experiment.variants : [variantOf(experiment, only)];
 }
 
 /**

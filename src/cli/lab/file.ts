@@ -121,6 +121,13 @@ function hasControllerInVariants(text: string): boolean {
   return isMap(variants) && variants.items.some(({ value }) => isMap(value) && value.has('controller'));
 }
 
+export function namesReconcileFunction(text: string): boolean {
+  const { document } = parseSingleYamlDocument(text, EXPERIMENT_CHARACTERS_MAX);
+  const variants = document.get('variants');
+  const owners = [document.contents, ...(isMap(variants) ? variants.items.map(({ value }) => value) : [])];
+  return owners.some((owner) => isMap(owner) && owner.hasIn(['controller', 'reconcile']));
+}
+
 export const storyFilesBeside = (path: string): StoryFiles => ({
   directory: resolve(dirname(path)),
   locate: (name) => resolveExperimentFile(path, name),

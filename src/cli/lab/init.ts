@@ -1,8 +1,9 @@
-/** `kontiki lab init`: writes a starter experiment, on a Raft rule, an operator or an application. */
+/** `kontiki lab init`: writes a starter experiment, on a Raft rule, an operator, a reconciler or an application. */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { STARTER_RAFT_RULES_MODULE, starterExperimentText } from '#src/lab/measurement/starter.ts';
+import { STARTER_RECONCILER_EXPERIMENT, starterReconcilerMain } from '#src/lab/exhaustive/starter.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { quoteShellWord, readFlags, UsageError } from '../usage.ts';
 
@@ -19,6 +20,10 @@ export const LAB_INIT_FLAGS = {
     type: 'boolean',
     meaning: 'write a small operator and an experiment on it, by default into my-operator/',
   },
+  reconciler: {
+    type: 'boolean',
+    meaning: 'write what lets the search call your Reconciler in Go, by default into kontiki/',
+  },
   application: {
     type: 'boolean',
     meaning: 'write an experiment that cuts the power of a Redis, by default into my-application/',
@@ -27,11 +32,14 @@ export const LAB_INIT_FLAGS = {
 
 export async function labInitCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, LAB_INIT_FLAGS, 'optional');
-  const [kind, second] = (['operator', 'application'] as const).filter((name) => flags.values[name] === true);
+  const [kind, second] = (['operator', 'reconciler', 'application'] as const).filter(
+    (name) => flags.values[name] === true,
+  );
   if (second !== undefined) throw new UsageError(`--${kind} and --${second} are both given; leave one of them out`);
-  const [path = kind ? `my-${kind}/experiment.yaml` : 'experiment.yaml'] = flags.positionals;
+  const folder = kind === 'reconciler' ? 'kontiki/' : kind && `my-${kind}/`;
+  const [path = `${folder ?? ''}experiment.yaml`] = flags.positionals;
   if (!/\.ya?ml$/.test(path)) throw new UsageError(`'${path}' must end with .yaml`);
-  const files = kind ? exampleFiles(kind, path) : ruleFiles(path);
+  const files = kind === 'reconciler' ? reconcilerFiles(path) : kind ? exampleFiles(kind, path) : ruleFiles(path);
   const other = kind ? `--${kind} other/experiment.yaml` : 'other.yaml';
   for (const file of files.keys())
     if (existsSync(file)) throw new UsageError(`${file} already exists; name another file, as in lab init ${other}`);
@@ -42,8 +50,9 @@ export async function labInitCommand(args: string[]): Promise<number> {
   );
   for (const { output, text } of outputs) await output.write(text);
   const next = kind ? `run ${quoteShellWord(path)}` : `compare ${quoteShellWord(path)} --html report.html`;
+  const first = kind === 'reconciler' ? "put your names into the first two, run 'go mod tidy', and then" : 'now';
   console.log(
-    `${new Intl.ListFormat('en-GB').format(files.keys())} are written; now: ${KONTIKI_INVOCATION} lab ${next}`,
+    `${new Intl.ListFormat('en-GB').format(files.keys())} are written; ${first}: ${KONTIKI_INVOCATION} lab ${next}`,
   );
   return 0;
 }
@@ -53,6 +62,16 @@ function ruleFiles(path: string): Map<string, string> {
   return new Map([
     [path, starterExperimentText(basename(rules))],
     [rules, STARTER_RAFT_RULES_MODULE],
+  ]);
+}
+
+function reconcilerFiles(path: string): Map<string, string> {
+  const goModule = /^module\s+(\S+)/m.exec(existsSync('go.mod') ? readFileSync('go.mod', 'utf8') : '')?.[1];
+  if (goModule === undefined) throw new UsageError("--reconciler needs go.mod; run it in your operator's top folder");
+  return new Map([
+    [path, STARTER_RECONCILER_EXPERIMENT],
+    [join(dirname(path), 'main.go'), starterReconcilerMain(goModule)],
+    [join(dirname(path), 'kontiki.go'), readFileSync(new URL('reconcilers/go/check/kontiki.go', EXPERIMENTS), 'utf8')],
   ]);
 }
 

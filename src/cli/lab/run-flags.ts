@@ -50,6 +50,13 @@ export const MEASUREMENT_FLAGS = {
   ...VERDICT_FLAGS,
 } as const;
 
+const SECONDS_FLAG = {
+  type: 'string',
+  value: 'S',
+  default: '60',
+  meaning: 'with --target exhaustive: processor time for each story',
+} as const;
+
 export const CONTROLLER_FLAGS = {
   variant: APPLICATION_RUN_FLAGS.variant,
   seed: MEASUREMENT_FLAGS.seed,
@@ -62,6 +69,13 @@ export const CONTROLLER_FLAGS = {
   },
   data: { ...MEASUREMENT_FLAGS.data, meaning: "for a controller that is a program: the cluster's data directory" },
   port: { type: 'string', value: 'PORT', meaning: "for a controller that is a program: the cluster's first port" },
+  target: {
+    type: 'string',
+    value: 'TARGET',
+    choices: ['exhaustive', 'local'],
+    meaning: "exhaustive, the default with 'reconcile': every order of steps; local: a real cluster",
+  },
+  seconds: SECONDS_FLAG,
   ...VERDICT_FLAGS,
 } as const;
 
@@ -73,12 +87,7 @@ export const STORY_FLAGS = {
     choices: STORY_TARGETS,
     meaning: 'exhaustive: every order of steps; simulator: whole nodes; local: real processes',
   },
-  seconds: {
-    type: 'string',
-    value: 'S',
-    default: '60',
-    meaning: 'with --target exhaustive: processor time for each story',
-  },
+  seconds: SECONDS_FLAG,
   sample: { type: 'boolean', meaning: 'with --target exhaustive: take a sample of a story that is too large' },
   seed: { type: 'string', value: 'N', default: '1', meaning: 'the seed of a sample, or of the first run on nodes' },
   seeds: { type: 'string', value: 'COUNT', meaning: 'the number of runs on nodes (default: 10 simulated, 3 real)' },

@@ -1,4 +1,7 @@
 /** `kontiki lab run` for a story of Kontiki's own controllers, on each of its targets. */
+import { stopLineProcesses } from '#src/drivers/experiment/line-process.ts';
+import type { ControllerVariant } from '#src/lab/controllers/experiment.ts';
+import { withReconcilerEvidence } from '#src/lab/exhaustive/reconciler.ts';
 import { searchStory } from '#src/lab/exhaustive/exhaustive.ts';
 import { STORY_TARGETS, type StoryTarget } from '#src/lab/story/engines.ts';
 import { readStories } from '#src/lab/story/read.ts';
@@ -65,17 +68,21 @@ export function createStoryRunner({ target, flags, signal }: StoryRunRequest) {
     const options = { seconds, usedSeconds: usedCpuSeconds, signal, during, save, seed: isSample ? first : undefined };
     return searchStory(loadActorsSimWorld({}, [story]), story, options);
   };
-  return async (story: ActorStory, doubts: readonly string[] = []): Promise<LabVerdict> => {
+  return async (
+    story: ActorStory,
+    doubts: readonly string[] = [],
+    variant?: ControllerVariant,
+  ): Promise<LabVerdict> => {
     const startedMs = performance.now();
     try {
       const outcome = await runWithWatchdog(userModulesOf({}, [story]), () => play(story));
-      return decideStoryVerdict(
-        story,
-        { ...outcome, doubts: [...(outcome.doubts ?? []), ...doubts] },
-        performance.now() - startedMs,
-      );
+      const all = { ...outcome, doubts: [...(outcome.doubts ?? []), ...doubts] };
+      const judged = variant === undefined ? { story, outcome: all } : withReconcilerEvidence(story, variant, all);
+      return decideStoryVerdict(judged.story, judged.outcome, performance.now() - startedMs);
     } catch (error) {
       return verdictOfError(story.name, error);
+    } finally {
+      stopLineProcesses();
     }
   };
 }

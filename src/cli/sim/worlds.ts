@@ -1,4 +1,6 @@
 /** The simulated worlds that `kontiki sim --search` can search. A new world needs an entry in `SIM_SEARCH_WORLDS`. */
+import { startLineProcess } from '#src/drivers/experiment/line-process.ts';
+import { endComparerOf } from '#src/lab/exhaustive/reconciler.ts';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -165,6 +167,7 @@ export function loadActorsSimWorld({ mutation = '' }: CodeUnderTest, stories?: r
   return createActorsSimWorld({
     settle: waitForPromisesToSettle,
     loadModule: loadFreshModule,
+    reconcilers: { start: startLineProcess, wallMs: Date.now, endComparerOf },
     bug: PLANTED_ACTOR_BUGS[mutation],
     stories: stories ?? readActorStories(shippedStoriesPath('small.yaml')),
     samplesStories: stories !== undefined,

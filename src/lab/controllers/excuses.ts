@@ -21,7 +21,8 @@ export function createDifferenceFilter(
     const isFewer = (field === 'created' || field === 'deleted') && Number(found) < Number.parseInt(expected);
     if (kind === 'missed-state' && isFewer) return 'a controller need not act on a state that it has not seen';
     const fitting = rules.filter(
-      ({ objects, fields, faults }) => objects.test(object) && fields.test(field) && (faults?.includes(kind) ?? true),
+      ({ objects, fields, faults }) =>
+        objects.test(object) && fields.test(field) && (faults?.some((one) => one === kind) ?? true),
     );
     for (const { entry } of fitting) matched.add(entry);
     const [rule] = fitting;

@@ -1,15 +1,9 @@
 /** The data of a controller experiment: the content of its file, with manifests loaded and paths made absolute. */
 import type { KubeObject } from '#src/api/object.ts';
+import { OPERATOR_FAULTS } from '#src/sim/story/operator-faults.ts';
 import type { StoryStep } from '#src/sim/story/steps.ts';
 
-export const CONTROLLER_FAULT_KINDS = [
-  'kill',
-  'lost-answer',
-  'stale-state',
-  'missed-state',
-  'leader-change',
-  'second-instance',
-] as const;
+export const CONTROLLER_FAULT_KINDS = OPERATOR_FAULTS;
 export type ControllerFaultKind = (typeof CONTROLLER_FAULT_KINDS)[number];
 
 export interface ControllerExperiment {
@@ -26,6 +20,8 @@ export interface ControllerExperiment {
   pods: 'pretended' | 'real';
   /** The number of fake nodes. */
   nodes: number;
+  /** The bounds of the search, for a controller with `reconcile`. */
+  bounds: { lag?: number; maxPods?: number; pods: 'instant' | 'stepwise' | 'real' };
   /** The number of fault-free reference runs. */
   references: number;
   /** A step is over when no object has changed for this long. */
@@ -66,6 +62,8 @@ export type ControllerSpec =
   | { type: 'module'; path: string; env: Record<string, string> }
   /** A command to run. `directory` is the directory of the experiment's file. */
   | { type: 'run'; command: string[]; directory: string; env: Record<string, string> }
+  /** A command that lets the search call a reconcile function. */
+  | { type: 'reconcile'; command: string[]; directory: string; env: Record<string, string> }
   /** The Deployment is among the manifests of `setup`. */
   | { type: 'deployment'; namespace: string; name: string; env: Record<string, string> };
 

@@ -3,7 +3,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { type YamlField, YamlSource } from '#src/lab/fields.ts';
 import { readFilePath, type StoryFiles } from '#src/lab/story/read-manifests.ts';
 import { readTextMap } from '#src/lab/story/read-steps.ts';
-import { readStoryBase, readStoryFaults } from '#src/lab/story/read.ts';
+import { readSearchBounds, readStoryBase, readStoryFaults } from '#src/lab/story/read.ts';
 import {
   CONTROLLER_FAULT_KINDS,
   type ControllerExperiment,
@@ -18,15 +18,16 @@ const CONTROLLER_TYPES = ['builtIn', 'module', 'run', 'deployment'] as const;
 
 export type ExperimentFileContext = StoryFiles & { builtIns: readonly string[] };
 
-/** Parses a controller experiment. Faults: LAB_FILE, listing every error with its line. */
+/** Parses a controller experiment, for the search or else for a cluster. Faults: LAB_FILE, listing every error with its line. */
 export function readControllerExperiment(
   path: string,
   text: string,
   around: ExperimentFileContext,
+  engine: 'controller' | 'reconciler' = 'controller',
 ): ControllerExperiment {
   const source = new YamlSource(path, text);
-  const { top, steps: story, ...base } = readStoryBase(source, { engine: 'controller', files: around });
-  const variants = variantsOf(top, { around, setup: base.setup });
+  const { top, steps: story, ...base } = readStoryBase(source, { engine, files: around });
+  const variants = variantsOf(top, { around, setup: base.setup, isSearched: engine === 'reconciler' });
   if (top.story.items().length === 0) top.story.fail("has no steps; begin with one such as '- apply: cluster.yaml'");
   const pods = top.pods.choice(['pretended', 'real'], 'pretended');
   if (pods === 'real' && variants.some(({ controller }) => isSimulatedController(controller)))
@@ -41,6 +42,7 @@ export function readControllerExperiment(
     variants,
     story,
     pods,
+    bounds: readSearchBounds(top.exhaustive),
     nodes: top.nodes.number(1, { min: 0, max: 100, whole: true }),
     // At least two fault-free runs are needed to show what varies between runs.
     references: top.references.number(3, { min: 2, max: 100, whole: true }),
@@ -60,6 +62,7 @@ export const isSimulatedController = ({ type }: ControllerSpec): boolean => type
 interface Context {
   around: ExperimentFileContext;
   setup: readonly KubeObject[];
+  isSearched: boolean;
 }
 
 function variantsOf(
@@ -91,12 +94,20 @@ function variantsOf(
 
 const kindsOf = (field: YamlField) => [...readStoryFaults(field, 'controller').keys()] as ControllerFaultKind[];
 
-function controllerOf(field: YamlField, moreEnv: YamlField | undefined, { around, setup }: Context): ControllerSpec {
+function controllerOf(field: YamlField, moreEnv: YamlField | undefined, context: Context): ControllerSpec {
+  const { around, setup } = context;
   const fallback = { type: 'builtIn', name: 'all' } as const;
-  const fields = field.fields([...CONTROLLER_TYPES, 'env']);
-  const [type, ...others] = CONTROLLER_TYPES.filter((one) => fields[one].isGiven);
+  const fields = field.fields([...CONTROLLER_TYPES, 'reconcile', 'env']);
+  const [onCluster, ...others] = CONTROLLER_TYPES.filter((one) => fields[one].isGiven);
+  const type = context.isSearched ? 'reconcile' : onCluster;
   if (type === undefined || others.length > 0) {
     field.fail(`must have exactly one of ${CONTROLLER_TYPES.join(', ')}, as in '{ run: [python3, operator.py] }'`);
+    return fallback;
+  }
+  if (!fields[type].isGiven) {
+    field.fail(
+      "has no 'reconcile', which --target exhaustive needs; 'kontiki lab init --reconciler' writes an example",
+    );
     return fallback;
   }
   const env = { ...readTextMap(fields.env), ...(moreEnv && readTextMap(moreEnv)) };
@@ -107,6 +118,7 @@ function controllerOf(field: YamlField, moreEnv: YamlField | undefined, { around
       return { type, name: given.choice(['all', ...around.builtIns], 'all') };
     case 'module':
       return { type, path: readFilePath(given, around) ?? '', env };
+    case 'reconcile':
     case 'run': {
       if (!given.isList || given.items().length === 0)
         given.fail(`is ${given.told}; it must be a list of the program and its arguments, as [python3, operator.py]`);

@@ -11,6 +11,10 @@ import {
   OBJECT_COUNT_FIELDS,
 } from './state.ts';
 
+interface ComparedTrace {
+  steps: readonly { snapshot: ObservedClusterSnapshot }[];
+}
+
 const ABSENT = '(absent)';
 const NOTHING = emptyNormalizedObjectState();
 
@@ -33,8 +37,8 @@ export interface FaultFreeRunDisagreement {
   values: string[];
 }
 
-export class FaultFreeReferenceRuns {
-  readonly traces: readonly ControllerRunTrace[];
+export class FaultFreeReferenceRuns<Trace extends ComparedTrace = ControllerRunTrace> {
+  readonly traces: readonly Trace[];
   readonly names: RandomNamePatterns;
   /** The field paths that differ between the runs after any step, keyed by object. */
   readonly varying = new Map<string, Set<string>>();
@@ -43,7 +47,7 @@ export class FaultFreeReferenceRuns {
   readonly #steps: NormalizedClusterState[][];
 
   /** Builds the reference from the traces of the fault-free runs, which must all have the same steps. */
-  constructor(traces: readonly ControllerRunTrace[]) {
+  constructor(traces: readonly Trace[]) {
     this.traces = traces;
     this.names = new RandomNamePatterns(traces.flatMap(({ steps }) => steps.at(-1)?.snapshot ?? []));
     this.#steps = traces[0]!.steps.map((_, at) =>

@@ -8,6 +8,7 @@ import { type CheckCount, countAnswer } from '#src/sim/check.ts';
 import { askInvariant, type StoryInvariant } from '#src/sim/story/invariants.ts';
 import { locateInjectionPoint, type PlannedControllerFault } from './faults.ts';
 import { ControllerFaultInjector } from './injector.ts';
+import type { ControllerFaultKind } from './experiment.ts';
 import type { RandomNamePatterns } from './names.ts';
 import { ObservedCluster } from '#src/lab/story/observed.ts';
 import type { ObservedObject } from '#src/lab/story/pretended-nodes.ts';
@@ -42,7 +43,10 @@ export interface ControllerScenarioContext {
 export type ClusterInvariant = StoryInvariant<ObservedObject>;
 
 /** Returns the reason why a difference from the fault-free runs is ignored, or undefined if it indicates a bug. */
-export type DifferenceFilter = (difference: RunDifference, fault: PlannedControllerFault) => string | undefined;
+export type DifferenceFilter = (
+  difference: RunDifference,
+  fault: { kind?: ControllerFaultKind | undefined },
+) => string | undefined;
 
 export interface ControllerRunSetup extends ControllerRunWaitTimes {
   story: ControllerScenario;

@@ -29,13 +29,27 @@ const FIELDS = ['name', 'question', 'setup', 'story', 'faults', 'invariants', 'a
 const BUILT_IN_FIELDS = [...FIELDS, 'require', 'waive', 'neverReady', 'exhaustive'] as const;
 const STEPS = ['apply', 'patch', 'scale', 'image', 'undo', 'delete', 'wait', 'namespace'] as const;
 const API_STEPS = [...STEPS, 'sleep', 'selector', 'subresource', 'cascade', 'timeout', 'serverSide'] as const;
+/** One file serves the search and a real cluster, so each takes what only the other needs: `exhaustive`, and the times and counts of runs. */
+const CONTROLLER_FIELDS = [
+  ...FIELDS,
+  'controller',
+  'exhaustive',
+  'references',
+  'quiet',
+  'patience',
+  'runsMax',
+  'unjudgedMax',
+  'ignore',
+  'expect',
+  'variants',
+] as const;
 const NODE_FAULTS = ['leader-change', 'container-crash', 'lost-pod', 'lost-node'] as const;
 
 export const STORY_ENGINES = {
   exhaustive: {
     title: '--target exhaustive',
     fields: [...BUILT_IN_FIELDS, 'lifecycle', 'without'],
-    steps: [...STEPS, 'lose'],
+    steps: [...STEPS, 'serverSide', 'lose'],
     faults: Object.keys(STORY_FAULT_COUNTERS),
   },
   simulator: {
@@ -52,20 +66,14 @@ export const STORY_ENGINES = {
   },
   controller: {
     title: "a file with 'controller'",
-    fields: [
-      ...FIELDS,
-      'controller',
-      'pods',
-      'references',
-      'quiet',
-      'patience',
-      'runsMax',
-      'unjudgedMax',
-      'ignore',
-      'expect',
-      'variants',
-    ],
+    fields: [...CONTROLLER_FIELDS, 'pods'],
     steps: [...API_STEPS, 'pods'],
+    faults: CONTROLLER_FAULT_KINDS,
+  },
+  reconciler: {
+    title: "the search of a controller's 'reconcile'",
+    fields: CONTROLLER_FIELDS,
+    steps: [...STEPS, 'serverSide'],
     faults: CONTROLLER_FAULT_KINDS,
   },
   measurement: { title: "a file with 'tier'", fields: ['setup', 'story'], steps: API_STEPS, faults: [] },

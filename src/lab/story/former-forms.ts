@@ -21,7 +21,8 @@ export const withFormerFaultNames = (value: object): unknown =>
  * An operator's manifests have always been applied server-side, and nothing in a file says for which release it was
  * written. Client-side apply would remove fields that the operator shares, and replace the keyed lists of a custom resource.
  */
-export const appliesServerSideByDefault = (engine: StoryEngine): boolean => engine === 'controller';
+export const appliesServerSideByDefault = (engine: StoryEngine): boolean =>
+  engine === 'controller' || engine === 'reconciler';
 
 /** Moves the bounds of the search from the top of a file into `exhaustive`. */
 export function withBoundsBelowExhaustive(root: YamlField, engine: StoryEngine): YamlField {

@@ -3,6 +3,7 @@
  * that apply them.
  */
 import type { KubeObject } from '#src/api/object.ts';
+import { withoutServerFields } from '#src/sim/story/steps.ts';
 import { discoveredObjectPath, type DiscoveredResource } from './discovery.ts';
 import type { TestbedApiClient } from '#src/lab/controllers/stage.ts';
 
@@ -31,9 +32,8 @@ export function serverSideApplyRequest(
   resource: DiscoveredResource,
   fieldManager: string,
 ): Parameters<TestbedApiClient['send']> {
-  // A manifest that was exported from a cluster has these fields, and they would cause the apply to be rejected.
-  const { managedFields: _managers, resourceVersion: _version, uid: _uid, ...metadata } = object.metadata ?? {};
+  const { metadata = {} } = object;
   const path = discoveredObjectPath(resource, metadata.namespace ?? 'default', metadata.name ?? '');
   const query = `fieldManager=${fieldManager}&force=true&${STRICT_VALIDATION_QUERY}`;
-  return ['PATCH', `${path}?${query}`, { ...object, metadata }, 'application/apply-patch+yaml'];
+  return ['PATCH', `${path}?${query}`, withoutServerFields(object), 'application/apply-patch+yaml'];
 }

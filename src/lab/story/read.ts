@@ -92,16 +92,20 @@ export function readStories(
   });
 }
 
-function readConditions(
-  top: StoryFields,
-  { engine, files }: StoryReading,
-): Omit<ActorStory, 'name' | 'setup' | 'steps'> {
-  const { lag, maxPods, pods } = top.exhaustive.fields(['lag', 'maxPods', 'pods']);
-  const bounds = {
+export function readSearchBounds(field: YamlField): Pick<ActorStory, 'lag' | 'maxPods' | 'pods'> {
+  const { lag, maxPods, pods } = field.fields(['lag', 'maxPods', 'pods']);
+  return {
     ...(lag.isGiven && { lag: lag.number(0, { min: 0, max: 100, whole: true }) }),
     ...(maxPods.isGiven && { maxPods: maxPods.number(1, { min: 1, max: 100, whole: true }) }),
     pods: pods.choice(['instant', 'stepwise'], 'instant'),
   };
+}
+
+function readConditions(
+  top: StoryFields,
+  { engine, files }: StoryReading,
+): Omit<ActorStory, 'name' | 'setup' | 'steps'> {
+  const bounds = readSearchBounds(top.exhaustive);
   const hasRealPods = top.pods.choice(['pretended', 'real'], 'pretended') === 'real';
   const faults = readStoryFaults(top.faults, engine);
   const counts = Object.entries(STORY_FAULT_COUNTERS).map(([name, counter]) => [counter, faults.get(name) ?? 0]);

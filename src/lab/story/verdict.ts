@@ -10,20 +10,24 @@ export interface StoryOutcome extends Pick<LabEvidence, 'findings' | 'doubts' | 
   readonly tally: StoryTally;
   /** What was played: `all 300 states`. */
   readonly extent: string;
+  /** The headline if the search has ended at a finding that was expected. What it has not reached is then no doubt. */
+  readonly summary?: string;
 }
 
 export function decideStoryVerdict(story: ActorStory, outcome: StoryOutcome, tookMs: number): LabVerdict {
   const { tally, extent, findings = [], doubts = [], notes = [] } = outcome;
   const accepted = [...tally.accepted].map(([cause, { message }]) => ({ cause, message }));
-  const unjudged = manifestsOfStory(story).filter(({ kind }) => !STORY_GUARANTEES.some((one) => one.kind === kind));
+  const unjudged = manifestsOfStory(story.reconciler ? { setup: [], steps: [] } : story).filter(
+    ({ kind }) => !STORY_GUARANTEES.some((one) => one.kind === kind),
+  );
   return decideVerdict(
     {
       title: story.name,
       tookMs,
-      summary: `no ${accepted.length > 0 ? 'other ' : ''}check is broken in ${extent}`,
+      summary: outcome.summary ?? `no ${accepted.length > 0 ? 'other ' : ''}check is broken in ${extent}`,
       findings: [...findings, ...accepted],
-      doubts: doubts.length > 0 ? doubts : tally.doubts(),
-      checks: tally.checks(),
+      doubts: doubts.length > 0 || outcome.summary !== undefined ? doubts : tally.doubts(),
+      checks: tally.checks().map((one) => (outcome.summary === undefined ? one : { ...one, isRequired: false })),
       models: [...tally.models],
       notes: [
         ...tally.notes,

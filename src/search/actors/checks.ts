@@ -14,6 +14,8 @@ export const WAKE_UPS = 'wakeUps';
 /** The guarantee that each `wait` of the story ends. */
 export const WAITS = 'waits';
 const BUILT_IN = [...new Set(STORY_GUARANTEES.map(({ name }) => name)), WAKE_UPS, WAITS];
+/** Those of a story with a user's reconciler (reconciler/guarantees.ts). It edits workloads itself, so the others would blame it. */
+const OF_RECONCILERS = [CONVERGES, WAKE_UPS, 'finalizers', 'leaks', 'deletions', 'sameEnd', WAITS];
 
 export class StoryChecks {
   /** The names of the checks that are not waived. */
@@ -33,8 +35,9 @@ export class StoryChecks {
         );
     this.#named = new Set(manifestsOfStory(story).map(titleOfObject));
     const ownNames = this.#own.map(([name]) => name);
-    const all = [...BUILT_IN, ...ownNames];
-    for (const name of ownNames.filter((one) => BUILT_IN.includes(one)))
+    const builtIn = story.reconciler === undefined ? BUILT_IN : OF_RECONCILERS;
+    const all = [...builtIn, ...ownNames];
+    for (const name of ownNames.filter((one) => builtIn.includes(one)))
       throw storyFault(story, `the invariant '${name}' has the name of a built-in one; rename it`);
     for (const [field, names] of Object.entries({ waive, require }))
       for (const name of names.filter((one) => !all.includes(one)))

@@ -73,7 +73,7 @@ export class StoryControllers {
   readonly #selections = new Map<string, StateQuestion<ObjectTable>>();
   #run: ControllerRun | undefined;
   #woken = new Set<ObjectSlot>();
-  #changing: LaneKind | undefined;
+  #changing: string | undefined;
 
   constructor(pool: ObjectPool, { kinds, machines, plant }: StoryControllersSetup) {
     this.#pool = pool;

@@ -1,4 +1,5 @@
 /** The part of a state that is in no object: how far the story has come, the faults so far, and the time. */
+import type { OperatorFault } from '#src/sim/story/operator-faults.ts';
 import { type Mentions, remembered, sortedJson, uidsIn } from './objects.ts';
 import { type ActorFaultCounts, NO_ACTOR_FAULTS } from './story.ts';
 
@@ -8,6 +9,8 @@ export interface StoryFacts {
   /** The number of the user's steps that were taken. */
   readonly told: number;
   readonly faults: ActorFaultCounts;
+  /** The one fault that a user's reconciler has had. */
+  readonly reconcilerFault?: OperatorFault;
   /** The time. It stands still except when it jumps to a timer. */
   readonly nowMs: number;
   /** The time at which each lost node fell silent. */
@@ -71,6 +74,14 @@ export class StoryHistory {
 
   afterFault(fault: keyof ActorFaultCounts): StoryHistory {
     return this.after(fault, ({ faults }) => ({ faults: { ...faults, [fault]: faults[fault] + 1 } }));
+  }
+
+  afterReconcilerFault(reconcilerFault: OperatorFault): StoryHistory {
+    return this.after(`reconciler ${reconcilerFault}`, () => ({ reconcilerFault }));
+  }
+
+  afterTime(nowMs: number): StoryHistory {
+    return this.after(`time ${nowMs}`, () => ({ nowMs }));
   }
 
   afterDisturbing(pods: number): StoryHistory {

@@ -6,7 +6,7 @@ import { type GuaranteedKind, type StoryView, listNewlyRolledOut } from './guara
 import { LANE_KINDS, type LaneKind, type ObjectPool, type ObjectSlot, remembered } from './objects.ts';
 import type { ActorsState, StateDraft } from './state.ts';
 import type { ActorStory } from './story.ts';
-import type { StateJudgement, StoryTally } from './tally.ts';
+import type { StateJudgement, StoryAnswer, StoryTally } from './tally.ts';
 import type { StoryUser } from './user.ts';
 
 interface JudgeSetup {
@@ -23,6 +23,8 @@ interface Rest {
   readonly isQuiet: boolean;
   /** An actor that has something to write in an idle state. */
   readonly asleep: string | undefined;
+  /** In a story with a user's reconciler: what its guarantees say of this state. */
+  readonly ofReconciler?: readonly StoryAnswer[] | undefined;
 }
 
 export class StoryJudge {
@@ -36,22 +38,28 @@ export class StoryJudge {
   }
 
   /** Many states have the same store, so each judgement is remembered. */
-  judge(state: StateDraft, { isIdle, isQuiet, asleep }: Rest): StateJudgement {
+  judge(state: StateDraft, { isIdle, isQuiet, asleep, ofReconciler }: Rest): StateJudgement {
     let key = `${state.history.id} ${isIdle} ${isQuiet} ${asleep} ${this.isEstablished}`;
     for (const { store } of state.lanes) key += ` ${store.id}`;
+    if (ofReconciler?.length) key += JSON.stringify(ofReconciler);
     return remembered(this.#judgements, key, () => {
       const { story, checks, tally, user } = this.#setup;
       const view = this.#viewOf(state, isQuiet);
       const woken =
         asleep === undefined ? HOLDS : broken(`${asleep} has something to write, but no change has woken its actor`);
-      const answers = [...(isIdle ? [{ rule: WAKE_UPS, answer: woken }] : []), ...checks.askGuarantees(view)];
+      const answers = ofReconciler
+        ? [...ofReconciler]
+        : [...(isIdle ? [{ rule: WAKE_UPS, answer: woken }] : []), ...checks.askGuarantees(view)];
       // The rest describes the story. While `setup` is being created, there is no ready Pod yet, for example.
       if (!this.isEstablished) return tally.judge(answers);
       if (isQuiet && story.steps.some((step) => step.do === 'wait')) {
         const lack = user.waitOf(state)?.lack;
         answers.push({ rule: WAITS, answer: lack === undefined ? HOLDS : broken(`${lack}, and nothing more happens`) });
       }
-      const listObjects = () => [...LANE_KINDS.flatMap((kind) => view.all(kind)), ...user.fixed];
+      const listObjects = () => [
+        ...state.lanes.flatMap(({ store }) => store.versions.map(({ object }) => object)),
+        ...(ofReconciler ? [] : user.fixed),
+      ];
       return tally.judge([...answers, ...checks.askInvariants(view, listObjects)]);
     });
   }

@@ -107,7 +107,7 @@ export class StoryLeader {
     if (nextMs === Infinity) return undefined;
     const take = (to: StateDraft): void => {
       if (!isQuiet) to.history = to.history.afterFault('earlyTimers');
-      to.history = to.history.after(`time ${nextMs}`, () => ({ nowMs: nextMs }));
+      to.history = to.history.afterTime(nextMs);
       to.actors = to.actors.map((actor) => (actor.dueAtMs === nextMs ? woken(actor) : actor));
     };
     return { step: { do: 'pass-time' }, process: isQuiet ? TIME_PROCESS : undefined, take };

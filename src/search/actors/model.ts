@@ -13,6 +13,7 @@ import { buildLifecycle } from '#actors/life.ts';
 import { loadStateMachineOverrides } from '#actors/lifecycles.ts';
 import { podMachine } from '#actors/pod/pod.ts';
 import { hostSafeguardsWithout } from '#actors/safeguards.ts';
+import { assert } from '#src/base/fault.ts';
 import type {
   GuaranteeViolation,
   SimGraphCoverage,
@@ -26,10 +27,14 @@ import { CONVERGES, StoryChecks } from './checks.ts';
 import { StoryControllers } from './controllers.ts';
 import { StoryHistory } from './history.ts';
 import { StoryJudge } from './judge.ts';
+import { StoryKinds } from './kinds.ts';
 import { KUBELET_MACHINES } from './kubelet.ts';
 import { StoryLeader } from './leader.ts';
-import { LANE_KINDS, type LaneKind, ObjectPool, POD_LANE } from './objects.ts';
+import { LANE_COUNT, LANE_KINDS, type LaneKind, ObjectPool, POD_LANE } from './objects.ts';
 import type { PlantedActorBug } from './planted-bugs.ts';
+import { type EndComparer, ReconcilerGuarantees } from './reconciler/guarantees.ts';
+import type { ReconcilerPorts } from './reconciler/protocol.ts';
+import { StoryReconciler } from './reconciler/reconciler.ts';
 import { type ActorsState, keyOfActorsState, StateDraft, type StepEvent } from './state.ts';
 import type { ActorStep, PossibleStep } from './steps.ts';
 import { StoryStore } from './store.ts';
@@ -43,6 +48,8 @@ export interface StoryModelOptions {
   readonly settle: () => Promise<void>;
   /** Returns the exports of a module that the story names. */
   readonly loadModule?: (path: string) => Promise<Record<string, unknown>>;
+  /** What a story with a user's reconciler needs. */
+  readonly reconcilers?: ReconcilerPorts & { readonly endComparerOf: (story: ActorStory) => EndComparer };
   readonly bug?: PlantedActorBug | undefined;
   /** Where the visited states are counted, if several models of one story count together. */
   readonly tally?: StoryTally;
@@ -56,6 +63,8 @@ export interface StoryModelOptions {
 
 /** The number of fair steps within which a story must come to rest. The largest that fit the search take some hundred. */
 const HEALING_STEPS_MAX = 3000;
+
+const OTHER_SEEDS = 1000;
 
 export const NEVER_HEALS: GuaranteeViolation = {
   rule: CONVERGES,
@@ -86,6 +95,9 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
   readonly #surroundings: StorySurroundings;
   readonly #user: StoryUser;
   readonly #judge: StoryJudge;
+  readonly #pool: ObjectPool;
+  readonly #store: StoryStore;
+  #own: { reconciler: StoryReconciler; guarantees: ReconcilerGuarantees; hasCalmRuns: boolean } | undefined;
   readonly #kubeletCharts = {
     Pod: new ChartCoverage(buildLifecycle(podMachine)),
     container: new ChartCoverage(buildLifecycle(containerMachine)),
@@ -107,7 +119,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       lifecycle: (await load(story.lifecycle))?.['default'],
       invariants: await load(story.invariants),
     });
-    await model.#prepare();
+    await model.#prepare(options);
     return model;
   }
 
@@ -117,8 +129,8 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     modules: { lifecycle: unknown; invariants: Record<string, unknown> | undefined },
   ) {
     const { settle, bug, isReduced = true } = options;
-    const pool = new ObjectPool();
-    const store = new StoryStore(pool, { settle, isReduced });
+    const pool = new ObjectPool(new StoryKinds());
+    const store = new StoryStore(pool, { settle, isReduced, createsPrerequisites: story.reconciler !== undefined });
     const kinds = controlledKindsOf(story);
     this.tally = options.tally ?? new StoryTally(story);
     const calls = this.tally.lifecycleCalls;
@@ -129,6 +141,8 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     this.story = story;
     this.mark = options.mark ?? (() => undefined);
     this.#kinds = kinds;
+    this.#pool = pool;
+    this.#store = store;
     this.#leader = new StoryLeader({
       pool,
       store,
@@ -137,7 +151,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       controllers: new StoryControllers(pool, { kinds, machines, plant: bug?.plant }),
       safeguards: hostSafeguardsWithout([...story.without, ...(bug?.without ?? [])]),
       faults: story.faults,
-      lag: story.lag ?? Infinity,
+      lag: story.reconciler === undefined ? (story.lag ?? Infinity) : 0,
       mark: (name) => this.mark(name),
     });
     const { pod, container } = { ...KUBELET_MACHINES, ...bug?.kubelet };
@@ -157,7 +171,11 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     const checks = new StoryChecks(story, modules.invariants, this.tally);
     this.guarantees = checks.names;
     this.#judge = new StoryJudge({ story, pool, user: this.#user, checks, tally: this.tally });
-    const lanes = LANE_KINDS.map(() => ({ cache: pool.table([]), unseen: [], store: pool.table([]) }));
+    const lanes = Array.from({ length: LANE_COUNT }, () => ({
+      cache: pool.table([]),
+      unseen: [],
+      store: pool.table([]),
+    }));
     this.first = { lanes, actors: [], late: [], openNames: [], history: StoryHistory.first() };
   }
 
@@ -165,27 +183,59 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
    * Brings the objects of `setup` to rest, and then plays the story once, calmly. That finds its mistakes before a long
    * search, and controllers that fight by ever new versions, whose graph has no end and no cycle.
    */
-  async #prepare(): Promise<void> {
+  async #prepare(options: StoryModelOptions): Promise<void> {
     const user = this.#user;
     await user.createFixedObjects();
-    const created = await this.after(this.first, { take: (to) => user.createSetup(to, this.#kinds.has('Node')) });
-    let healed = await this.heal(created);
+    await this.#startReconciler(options);
+    const createSetup = (to: StateDraft): void => {
+      user.createSetup(to, this.#kinds.has('Node'));
+      this.#own?.reconciler.start(to);
+    };
+    const created = await this.after(this.first, { take: createSetup });
+    const healed = await this.heal(created);
     // If the setup itself goes wrong, the search begins before it, and so finds the steps that lead there.
     this.#judge.isEstablished = healed.broken === undefined;
     if (healed.broken === undefined) healed.state = await this.after(healed.state, { take: () => undefined });
     this.first = healed.broken === undefined ? healed.state : created;
-    const steps: ActorStep[] = healed.broken === undefined ? [] : [{ do: 'heal' }];
+    const isRight = await this.#playCalmly(healed);
+    if (this.#own !== undefined && isRight) {
+      // What differs in a second run with other seeds is random, such as a password, and is not compared.
+      const reseed = (to: StateDraft): void => {
+        to.reconciler = { ...to.reconciler!, seedCount: OTHER_SEEDS };
+      };
+      const again = await this.heal(await this.after(created, { take: reseed }));
+      await this.#playCalmly({ state: await this.after(again.state, { take: () => undefined }) });
+      this.#own.hasCalmRuns = true;
+    }
+    await this.learnOf(this.first);
+  }
+
+  async #startReconciler({ reconcilers: ports }: StoryModelOptions): Promise<void> {
+    const { story } = this;
+    if (story.reconciler === undefined) return;
+    assert(ports !== undefined, 'a story with a reconciler gets the ports that start it');
+    const setup = { spec: story.reconciler, ports, pool: this.#pool, store: this.#store, lag: story.lag ?? Infinity };
+    const reconciler = await StoryReconciler.create(setup);
+    for (const name of reconciler.models) this.tally.models.add(name);
+    const guarantees = new ReconcilerGuarantees(story, reconciler, ports.endComparerOf(story));
+    this.#own = { reconciler, guarantees, hasCalmRuns: false };
+  }
+
+  /** Takes each step of the user when all is at rest. Returns false if a guarantee was broken on the way. */
+  async #playCalmly(from: { state: ActorsState; broken?: GuaranteeViolation }): Promise<boolean> {
+    const steps: ActorStep[] = from.broken === undefined ? [] : [{ do: 'heal' }];
     let isWrong = false;
-    for (;;) {
+    for (let healed = from; ;) {
       const { told } = healed.state.history.facts;
       if (healed.broken === NEVER_HEALS && !isWrong) this.known = { steps: [...steps], broken: NEVER_HEALS };
       isWrong ||= healed.broken !== undefined;
-      const step = this.story.steps[told];
-      if (step === undefined) return;
       const draft = new StateDraft(healed.state);
-      if (!user.canTakeStep(draft)) {
+      if (!isWrong) this.#own?.guarantees.noteCalmState(draft);
+      const step = this.story.steps[told];
+      if (step === undefined) return !isWrong;
+      if (!this.#user.canTakeStep(draft)) {
         // After a violation the search tells why. A wait that fails by itself is such a violation too.
-        if (isWrong || step.do === 'wait') return;
+        if (isWrong || step.do === 'wait') return !isWrong;
         throw storyFault(this.story, `step ${told + 1} (${describeUserStep(step)}): there is no such object by then`);
       }
       healed = await this.heal(await this.after(healed.state, this.#userStep), { goesOn: true });
@@ -193,19 +243,28 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     }
   }
 
+  /** Lets a user's reconciler run as far as `survey` needs it for this state. Otherwise that throws `NotLearnedYet`. */
+  learnOf(state: ActorsState): Promise<unknown> | undefined {
+    const survey = this.#own && whenLearned(() => this.survey(state));
+    return survey instanceof Promise ? survey : undefined;
+  }
+
   survey(state: ActorsState): StateSurvey {
     const draft = state instanceof StateDraft ? state : new StateDraft(state);
     const steps: PossibleStep[] = [];
     this.#leader.addSteps(draft, steps);
     this.#surroundings.addSteps(draft, steps);
+    this.#own?.reconciler.addSteps(draft, steps);
     const isQuiet = steps.every(({ process }) => process === undefined);
     // A timer may wake the actor in the end, but that can take minutes, and hides a handler that misses a change.
     const asleep = isQuiet ? steps.find(({ step }) => step.do === 'reconcile') : undefined;
-    const time = this.#leader.timeStep(draft, isQuiet);
+    const time = this.#leader.timeStep(draft, isQuiet) ?? (isQuiet ? this.#own?.reconciler.timeStep(draft) : undefined);
     if (time !== undefined) steps.push(time);
     if (this.#user.canTakeStep(draft)) steps.push(this.#userStep);
     const rest = { isIdle: isQuiet, isQuiet: isQuiet && time === undefined, asleep: asleep?.step.of };
-    return { steps, ...this.#judge.judge(draft, rest) };
+    const own = this.#own;
+    const ofReconciler = own && (rest.isQuiet ? own.guarantees.askAtRest(draft, own.hasCalmRuns) : []);
+    return { steps, ...this.#judge.judge(draft, { ...rest, ofReconciler }) };
   }
 
   /** Surveys a state, and counts it as examined. */
@@ -225,6 +284,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       const draft = new StateDraft(state, events && []);
       step.take(draft);
       this.#leader.endStep(draft);
+      this.#own?.reconciler.endStep(draft);
       const { unseenDeletions } = this.tally;
       for (const wait of unseenDeletions) if (this.#user.has(draft, wait)) unseenDeletions.delete(wait);
       if (this.#judge.isEstablished) this.#user.endWaits(draft);
@@ -236,7 +296,13 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
   expand(
     state: ActorsState,
   ): SimGraphExpansion<ActorsState, ActorStep> | Promise<SimGraphExpansion<ActorsState, ActorStep>> {
-    const { steps, violations } = this.visit(state);
+    const survey = whenLearned(() => this.visit(state));
+    return survey instanceof Promise
+      ? survey.then((learned) => this.#follow(state, learned))
+      : this.#follow(state, survey);
+  }
+
+  #follow(state: ActorsState, { steps, violations }: StateSurvey): ReturnType<StoryModel['expand']> {
     const edges: { step: ActorStep; to: ActorsState; process: number | undefined }[] = [];
     if (state.lanes[POD_LANE]!.store.versions.length > (this.story.maxPods ?? Infinity))
       return { edges, violations, isCutOff: true };
@@ -264,7 +330,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     let state = from;
     let broken: GuaranteeViolation | undefined;
     for (let count = 0; count < HEALING_STEPS_MAX; count += 1) {
-      const { steps, violations } = this.survey(state);
+      const { steps, violations } = await whenLearned(() => this.survey(state));
       broken ??= violations[0];
       // The order of `steps` depends on what the model has met before, and a replay must take the same ones.
       const [next] = steps
@@ -276,6 +342,16 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     }
     broken ??= this.guarantees.includes(CONVERGES) ? NEVER_HEALS : undefined;
     return { state, ...(broken && { broken }) };
+  }
+
+  async confirm(goesOn: () => boolean): Promise<boolean> {
+    if (this.#own === undefined) return true;
+    const { calls, worker } = this.#own.reconciler;
+    this.tally.reconciler = {
+      runCount: calls.runCount,
+      writtenKinds: [...worker.writtenKinds].map(({ kind }) => kind),
+    };
+    return await calls.confirm(goesOn);
   }
 
   findingOfCycle(steps: ActorStep[]): SimGraphFinding<ActorStep> {

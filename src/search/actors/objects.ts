@@ -2,17 +2,19 @@
  * The objects, tables and writes of the world `actors`. Each value exists once and has a number, so a state is a few
  * numbers, and whatever was computed from a value can be remembered under it.
  */
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { assert } from '#src/base/fault.ts';
 import { fnvText } from '#src/base/fnv1a.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import type { Write } from '#src/client/client.ts';
+import type { Write, WriteOptions } from '#src/client/client.ts';
 import { namespacedCacheKey } from '#src/client/object-copy.ts';
 import type { CommittedLogEntry } from '#src/search/federation/log.ts';
+import type { StoryKinds } from './kinds.ts';
 
-/** The kinds whose objects can change. Each has a lane: its part of the store, its cache, and the changes between. */
+/** The kinds that controllers watch. Each has a lane: its part of the store, its cache, and the changes between. */
 export const LANE_RESOURCES = {
   Node: resources.NODES,
   Deployment: resources.DEPLOYMENTS,
@@ -30,8 +32,11 @@ export type LaneKind = keyof typeof LANE_RESOURCES;
 export const LANE_KINDS = Object.keys(LANE_RESOURCES) as LaneKind[];
 export const POD_LANE = LANE_KINDS.indexOf('Pod');
 export const NODE_LANE = LANE_KINDS.indexOf('Node');
+/** The lane of all other kinds together. No controller watches them, so its cache is its store. */
+export const OTHER_LANE = LANE_KINDS.length;
+export const LANE_COUNT = OTHER_LANE + 1;
 
-/** Returns the number of a resource's lane, or -1. */
+/** Returns the number of a resource's own lane, or -1. */
 export const laneOfResource = ({ group, resource }: ResourceRef): number =>
   Object.values(LANE_RESOURCES).findIndex((one) => one.group === group && one.resource === resource);
 
@@ -39,7 +44,8 @@ export const laneOfResource = ({ group, resource }: ResourceRef): number =>
 export interface ObjectSlot {
   readonly id: number;
   readonly lane: number;
-  readonly kind: LaneKind;
+  readonly kind: string;
+  readonly resource: ApiKind;
   readonly namespace: string | undefined;
   readonly name: string;
   /** The key in a cache and in a controller's queue. */
@@ -63,12 +69,22 @@ export interface ObjectVersion {
   readonly serial: number;
 }
 
+export interface ObjectChange {
+  readonly slot: ObjectSlot;
+  /** Undefined for a deletion. */
+  readonly to: ObjectVersion | undefined;
+}
+
 /** The uids and slots to which a value refers. A name or uid may be given out again once nothing mentions it. */
 export type Mentions = ReadonlySet<string | ObjectSlot>;
+
+export type ApplyOptions = Pick<WriteOptions, 'fieldManager' | 'force' | 'dryRun'>;
 
 export interface PooledWrite {
   readonly id: number;
   readonly write: Write;
+  readonly options: ApplyOptions;
+  readonly resource: ApiKind;
   readonly lane: number;
   /** Undefined for a create whose name the server generates. */
   readonly slot: ObjectSlot | undefined;
@@ -94,7 +110,7 @@ export function remembered<K, V>(map: Map<K, V>, key: K, create: () => V): V {
   return value;
 }
 
-/** The objects of one kind in the store or in a cache, ordered by key. */
+/** The objects of one lane in the store or in a cache, ordered by key. */
 export class ObjectTable {
   readonly id: number;
   readonly versions: readonly ObjectVersion[];
@@ -118,28 +134,50 @@ export class ObjectTable {
     if (known !== undefined) return known;
     const others = this.versions.filter((one) => one.slot !== slot);
     const all = version === undefined ? others : [...others, version];
-    const table = this.#pool.table(all.sort((a, b) => (a.slot.key < b.slot.key ? -1 : 1)));
+    const table = this.#pool.table(all.sort((a, b) => compareSlots(a.slot, b.slot)));
     this.#changed.set(version ?? slot, table);
     return table;
   }
 }
 
+export const compareSlots = (a: ObjectSlot, b: ObjectSlot): number =>
+  (a.key === b.key ? a.resource.storagePrefix < b.resource.storagePrefix : a.key < b.key) ? -1 : 1;
+
 export class ObjectPool {
-  readonly #slots = LANE_KINDS.map(() => new Map<string, ObjectSlot>());
+  readonly kinds: StoryKinds;
+  readonly #laneKinds: readonly ApiKind[];
+  readonly #slots = new Map<ApiKind, Map<string, ObjectSlot>>();
   readonly #versions = new Map<string, ObjectVersion>();
   readonly #hashes = new Set<string>();
   readonly #tables = new Map<string, ObjectTable>();
   readonly #writes = new Map<string, PooledWrite>();
   #slotCount = 0;
 
+  constructor(kinds: StoryKinds) {
+    this.kinds = kinds;
+    this.#laneKinds = Object.values(LANE_RESOURCES).map((resource) => kinds.ofResource(resource)!);
+  }
+
   slot(lane: number, namespace: string | undefined, name: string): ObjectSlot {
-    const kind = LANE_KINDS[lane];
-    assert(kind !== undefined, `the world actors has a lane for the kind of ${name}`);
+    const resource = this.#laneKinds[lane];
+    assert(resource !== undefined, `the kind of ${name} has a lane of its own`);
+    return this.slotOf(resource, namespace, name);
+  }
+
+  /** `resource` is one of `kinds`. */
+  slotOf(resource: ApiKind, namespace: string | undefined, name: string): ObjectSlot {
     const key = namespacedCacheKey(namespace, name);
-    return remembered(this.#slots[lane]!, key, () => {
-      const title = `${kind}/${name}`;
-      return { id: this.#slotCount++, lane, kind, namespace: namespace || undefined, name, key, title };
+    const slots = remembered(this.#slots, resource, () => new Map<string, ObjectSlot>());
+    return remembered(slots, key, () => {
+      const { kind } = resource;
+      const place = { lane: this.laneOf(resource), namespace: namespace || undefined, name, key };
+      return { id: this.#slotCount++, kind, resource, ...place, title: `${kind}/${name}` };
     });
+  }
+
+  laneOf(resource: ApiKind): number {
+    const lane = this.#laneKinds.indexOf(resource);
+    return lane < 0 ? OTHER_LANE : lane;
   }
 
   slotOfKey(lane: number, key: string): ObjectSlot {
@@ -153,10 +191,15 @@ export class ObjectPool {
     stored: KubeObject,
     { entries, serial }: { entries: readonly CommittedLogEntry[]; serial: number },
   ): ObjectVersion {
-    const { resourceVersion = '', managedFields: _managers, ...metadata } = stored.metadata ?? {};
+    const { resourceVersion = '', managedFields = [], ...metadata } = stored.metadata ?? {};
     const text = `${serial} ${sortedJson({ ...stored, metadata })}`;
-    return remembered(this.#versions, text, () => {
-      const hash = String((fnvText(text) >>> 0) * 2 ** 20 + (fnvText(text, text.length) >>> 12));
+    // Who owns a field decides what the next server-side apply removes or refuses, and matters to no other write.
+    const owners = managedFields.some(({ operation }) => operation === 'Apply')
+      ? sortedJson(managedFields.map(({ time: _time, ...entry }) => sortedJson(entry)).sort())
+      : '';
+    const key = text + owners;
+    return remembered(this.#versions, key, () => {
+      const hash = String((fnvText(key) >>> 0) * 2 ** 20 + (fnvText(key, key.length) >>> 12));
       assert(!this.#hashes.has(hash), `two versions have the hash ${hash}`);
       this.#hashes.add(hash);
       // The order of keys would otherwise depend on the path by which the version was first reached.
@@ -177,16 +220,27 @@ export class ObjectPool {
     return remembered(this.#tables, key, () => new ObjectTable(this, this.#tables.size, versions));
   }
 
-  write(write: Write): PooledWrite {
-    const text = JSON.stringify(write);
+  write(write: Write, options: ApplyOptions = {}): PooledWrite {
+    // A whole kind may stand for its resource, and has functions and tables that do not belong into a key.
+    const resource = this.kinds.ofResource('resource' in write ? write.resource : LANE_RESOURCES.Pod);
+    assert(resource !== undefined, `a story writes only kinds that its API serves, not ${JSON.stringify(write)}`);
+    const text = JSON.stringify([{ ...write, resource: resource.storagePrefix }, options]);
     return remembered(this.#writes, text, () => {
       const metadata = 'object' in write ? write.object.metadata : undefined;
-      const lane = 'resource' in write ? laneOfResource(write.resource) : POD_LANE;
       const name = ('name' in write ? write.name : undefined) ?? metadata?.name;
-      const slot = name ? this.slot(lane, write.namespace ?? metadata?.namespace, name) : undefined;
+      const slot = name ? this.slotOf(resource, write.namespace ?? metadata?.namespace, name) : undefined;
       const requires = conditionOf(write)?.resourceVersion || undefined;
       const mentions = new Set([...(slot === undefined ? [] : [slot]), ...uidsIn(text)]);
-      return { id: this.#writes.size, write, lane, slot, requires, mentions };
+      return {
+        id: this.#writes.size,
+        write,
+        options,
+        resource,
+        lane: this.laneOf(resource),
+        slot,
+        requires,
+        mentions,
+      };
     });
   }
 }

@@ -49,7 +49,9 @@ export class StoryRun implements SimSearchRun<ActorStep> {
   take(step: ActorStep): boolean | Promise<boolean> {
     const before = this.state;
     const events: StepEvent[] = [];
-    const arrive = (after: ActorsState, broken?: GuaranteeViolation): boolean => {
+    const arrive = (after: ActorsState, broken?: GuaranteeViolation): boolean | Promise<boolean> => {
+      const learning = this.#model.learnOf(after);
+      if (learning !== undefined) return learning.then(() => arrive(after, broken));
       this.state = after;
       this.last = { step, before, after, events };
       this.#survey = this.#model.visit(after);

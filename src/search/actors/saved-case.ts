@@ -18,6 +18,7 @@ import {
   mapValidator,
 } from '#src/base/validators.ts';
 import { recordWithSameValue, type SimCaseFileSchema, wholeNumberValidator } from '#src/search/case-fields.ts';
+import { OPERATOR_FAULTS } from '#src/sim/story/operator-faults.ts';
 import { CASCADES } from '#src/sim/story/steps.ts';
 import { ACTOR_STEP_NAMES } from './steps.ts';
 import { ACTOR_FAULT_NAMES } from './story.ts';
@@ -40,6 +41,7 @@ const targeted = {
 };
 const json = createValidator((text) => typeof text === 'string' && /^[{"]/.test(text), 'JSON');
 const texts = listValidator(nonEmptyTextValidator);
+const reconcilerFaults = listValidator(enumValidator(OPERATOR_FAULTS));
 const milliseconds = createValidator((ms) => typeof ms === 'number' && ms >= 0, 'a number of milliseconds');
 
 export const ACTORS_SIM_CASE_SCHEMA: SimCaseFileSchema = {
@@ -74,6 +76,21 @@ export const ACTORS_SIM_CASE_SCHEMA: SimCaseFileSchema = {
     accept: optionalValidator(texts),
     lifecycle: optionalValidator(stringValidator),
     invariants: optionalValidator(stringValidator),
+    reconciler: optionalValidator(
+      objectValidator({
+        command: texts,
+        directory: stringValidator,
+        env: mapValidator(stringValidator),
+        faults: reconcilerFaults,
+        ignore: listValidator(
+          objectValidator({
+            object: stringValidator,
+            field: stringValidator,
+            faults: optionalValidator(reconcilerFaults),
+          }),
+        ),
+      }),
+    ),
   }),
   step: () =>
     objectValidator({

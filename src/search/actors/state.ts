@@ -6,20 +6,22 @@
 import type { IntentRetryState } from '#actors/machine.ts';
 import type { ActorIntent } from '#actors/plan.ts';
 import {
-  LANE_KINDS,
+  LANE_COUNT,
   type Mentions,
+  type ObjectChange,
   type ObjectSlot,
   type ObjectTable,
   type ObjectVersion,
+  OTHER_LANE,
   type PooledWrite,
 } from './objects.ts';
 import type { StoryHistory } from './history.ts';
-
-export interface ObjectChange {
-  readonly slot: ObjectSlot;
-  /** Undefined for a deletion. */
-  readonly to: ObjectVersion | undefined;
-}
+import {
+  addReconcilerToKey,
+  reconcilerAfterCommit,
+  reconcilerMentions,
+  type ReconcilerState,
+} from './reconciler/state.ts';
 
 /** The objects of one kind. Applying `unseen` to `cache`, in order, gives `store`. */
 export interface Lane {
@@ -102,6 +104,8 @@ export interface ActorsState {
   readonly late: readonly Proposal[];
   readonly openNames: readonly OpenName[];
   readonly history: StoryHistory;
+  /** Set in a story with a user's reconciler, once that has started. */
+  readonly reconciler?: ReconcilerState | undefined;
 }
 
 /** Something that a step has done, recorded to tell the step to the user. */
@@ -110,7 +114,8 @@ export type StepEvent =
   | { type: 'seen'; slot: ObjectSlot; from: ObjectVersion | undefined; to: ObjectVersion | undefined }
   | { type: 'decided'; decision: ActorDecision }
   | { type: 'sent'; requests: readonly StoreRequest[] }
-  | { type: 'refused'; write: PooledWrite; reason: string };
+  | { type: 'refused'; write: PooledWrite; reason: string }
+  | { type: 'said'; text: string };
 
 export class StateDraft implements ActorsState {
   readonly lanes: Lane[];
@@ -118,6 +123,7 @@ export class StateDraft implements ActorsState {
   late: readonly Proposal[];
   openNames: readonly OpenName[];
   history: StoryHistory;
+  reconciler: ReconcilerState | undefined;
   /** The `awaited` of the actor whose intent is being carried out in this step. */
   awaited: readonly number[] | undefined;
   readonly events: StepEvent[] | undefined;
@@ -128,6 +134,7 @@ export class StateDraft implements ActorsState {
     this.late = from.late;
     this.openNames = from.openNames;
     this.history = from.history;
+    this.reconciler = from.reconciler;
     this.events = events;
   }
 
@@ -141,7 +148,12 @@ export class StateDraft implements ActorsState {
     const from = store.get(slot);
     if (from === to) return;
     this.events?.push({ type: 'stored', slot, from, to });
-    this.lanes[slot.lane] = { cache, unseen: [...unseen, { slot, to }], store: store.with(slot, to) };
+    const changed = store.with(slot, to);
+    this.lanes[slot.lane] =
+      slot.lane === OTHER_LANE
+        ? { cache: changed, unseen, store: changed }
+        : { cache, unseen: [...unseen, { slot, to }], store: changed };
+    if (this.reconciler !== undefined) this.reconciler = reconcilerAfterCommit(this.reconciler, slot, to);
     if (this.late.length > 0) this.late = this.late.map((proposal) => outdate(proposal, slot));
     for (const actor of this.actors) {
       const flight = actor.flight && outdate(actor.flight, slot);
@@ -180,12 +192,13 @@ export class StateDraft implements ActorsState {
       this.actors.some(inFlight) ||
       this.late.some(({ pending }) => pending.mentions.has(what)) ||
       this.openNames.some(({ create, slot }) => slot === what || create.mentions.has(what)) ||
-      this.history.mentions.has(what)
+      this.history.mentions.has(what) ||
+      (this.reconciler !== undefined && reconcilerMentions(this.reconciler, what))
     );
   }
 }
 
-const NOTHING_AWAITED: readonly number[] = LANE_KINDS.map(() => 0);
+const NOTHING_AWAITED: readonly number[] = Array.from({ length: LANE_COUNT }, () => 0);
 
 export const isWriteRequest = (request: StoreRequest): request is PooledWrite => 'write' in request;
 
@@ -201,7 +214,7 @@ function outdate<P extends Proposal>(proposal: P, slot: ObjectSlot): P {
  * Returns the whole state as a short text, with seven bits of a number in each character. It is no hash, so two states
  * are never mistaken for each other. Every list is preceded by its length.
  */
-export function keyOfActorsState({ lanes, actors, late, openNames, history }: ActorsState): string {
+export function keyOfActorsState({ lanes, actors, late, openNames, history, reconciler }: ActorsState): string {
   const codes: number[] = [];
   const add = (value: number): void => {
     let left = value;
@@ -218,7 +231,7 @@ export function keyOfActorsState({ lanes, actors, late, openNames, history }: Ac
     add(slot.id);
     add(16 * memory.id + (isWoken ? 8 : 0) + (dueAtMs === undefined ? 0 : 4) + (awaited ? 2 : 0) + (flight ? 1 : 0));
     if (dueAtMs !== undefined) for (const part of [Math.floor(dueAtMs / 2 ** 24), dueAtMs % 2 ** 24]) add(part);
-    awaited?.forEach((count, lane) => count > 0 && add(16 * count + lane));
+    awaited?.forEach((count, lane) => count > 0 && add(LANE_COUNT * count + lane));
     if (awaited !== undefined) add(0);
     if (flight !== undefined)
       for (const part of [flight.decision.id, flight.at, flight.pending.id, flight.outdated >>> 0]) add(part);
@@ -226,6 +239,7 @@ export function keyOfActorsState({ lanes, actors, late, openNames, history }: Ac
   add(late.length);
   for (const { pending, outdated } of late) for (const part of [pending.id, outdated >>> 0]) add(part);
   add(history.id);
+  if (reconciler !== undefined) addReconcilerToKey(reconciler, add);
   for (const { id } of openNames) add(id);
   return String.fromCharCode(...codes);
 }

@@ -1,5 +1,6 @@
 /** The steps of the world `actors`, as they are saved for a replay and as the search takes them. */
-import { LANE_KINDS, type ObjectSlot } from './objects.ts';
+import { OPERATOR_FAULTS } from '#src/sim/story/operator-faults.ts';
+import { LANE_COUNT, type ObjectSlot } from './objects.ts';
 import type { StateDraft } from './state.ts';
 
 export const ACTOR_STEP_NAMES = [
@@ -24,6 +25,13 @@ export const ACTOR_STEP_NAMES = [
   'lose-pod',
   'lose-node',
   'collect',
+  // A user's reconciler, and its faults (reconciler/reconciler.ts).
+  'reconciler-acts',
+  'reconciler-sees',
+  'former-acts',
+  'former-write-arrives',
+  'restart-stale',
+  ...OPERATOR_FAULTS,
   // The user (user.ts).
   'user',
   // The two ends of a run (run.ts).
@@ -47,6 +55,13 @@ export interface PossibleStep {
 }
 
 /** The processes of fairness are time, the cache of each lane (by the lane's number), and three for each object. */
-export const TIME_PROCESS = LANE_KINDS.length;
+export const TIME_PROCESS = LANE_COUNT;
 const ROLES = { actor: 1, retryTimer: 2, surroundings: 3 };
 export const processOf = ({ id }: ObjectSlot, role: keyof typeof ROLES): number => TIME_PROCESS + 3 * id + ROLES[role];
+/** Those of a user's reconciler lie above the others: one for each kind's cache, and one for each object. */
+export const RECONCILER_PROCESSES = {
+  time: 2 ** 24,
+  former: 2 ** 24 + 1,
+  firstCache: 2 ** 24 + 2,
+  firstObject: 2 ** 25,
+};

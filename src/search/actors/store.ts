@@ -6,11 +6,12 @@
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { GENERATED_NAME_SUFFIX_LENGTH, generateObjectName } from '#src/api/names.ts';
 import type { KubeObject } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
 import { NAMESPACES, type ResourceRef, SERVICE_ACCOUNTS } from '#src/api/resources.ts';
 import { assert } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import type { Client } from '#src/client/client.ts';
+import type { Client, Write } from '#src/client/client.ts';
 import { API_ONLY_CLUSTER_ADMIN } from '#src/sim/admin.ts';
 import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
@@ -20,7 +21,6 @@ import { NotLearnedYet } from './answers.ts';
 import { STORY_EPOCH_MS } from './history.ts';
 import {
   conditionOf,
-  LANE_RESOURCES,
   type ObjectPool,
   type ObjectSlot,
   type ObjectVersion,
@@ -51,23 +51,32 @@ export function generatedNameBytes(number: number): Uint8Array {
   return bytes;
 }
 
+interface StoreOptions {
+  readonly settle: () => Promise<void>;
+  readonly isReduced: boolean;
+  /** A user's reconciler may create Namespaces and ServiceAccounts. Admission does not see them, so it gets stand-ins. */
+  readonly createsPrerequisites: boolean;
+}
+
 export class StoryStore {
   readonly models = ['the log'];
   readonly #pool: ObjectPool;
   readonly #settle: () => Promise<void>;
   readonly #isReduced: boolean;
+  readonly #createsPrerequisites: boolean;
   readonly #applied = new Map<PooledWrite, Map<ObjectVersion | string, Map<number, Applied>>>();
   readonly #generated = new Map<PooledWrite, ObjectSlot[]>();
   readonly #errors = new Map<string, Error>();
   #fixed: readonly CommittedLogEntry[] = [];
 
-  constructor(pool: ObjectPool, { settle, isReduced }: { settle: () => Promise<void>; isReduced: boolean }) {
+  constructor(pool: ObjectPool, { settle, isReduced, createsPrerequisites }: StoreOptions) {
     this.#pool = pool;
+    this.#createsPrerequisites = createsPrerequisites;
     this.#settle = settle;
     this.#isReduced = isReduced;
   }
 
-  /** Creates the namespaces, and the objects that Pods may refer to but that never change. Throws the API's errors. */
+  /** Creates the namespaces, and the objects that admission reads and that never change. Throws the API's errors. */
   async createFixed(
     namespaces: ReadonlySet<string>,
     objects: readonly { resource: ResourceRef; object: KubeObject }[],
@@ -80,10 +89,28 @@ export class StoryStore {
         .catch((error: unknown) => (isApiError(error, 'AlreadyExists') ? undefined : Promise.reject(error as Error)));
     for (const name of namespaces)
       await create(NAMESPACES, { apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
-    for (const { resource, object } of objects) await create(resource, object, object.metadata?.namespace);
+    for (const { resource, object } of objects) {
+      const created = await create(resource, object, object.metadata?.namespace);
+      if (created?.kind === 'CustomResourceDefinition') this.#pool.kinds.define(created);
+    }
     const account = { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'default' } };
     for (const name of namespaces) await create(SERVICE_ACCOUNTS, account, name);
     this.#fixed = log.entries;
+  }
+
+  /** Returns the stored versions of the fixed objects of these kinds, for a user's reconciler, which may read them. */
+  async listFixed(resources: readonly ResourceRef[]): Promise<ObjectVersion[]> {
+    const { client } = this.#open(this.#fixed, STORY_EPOCH_MS, '');
+    const versions: ObjectVersion[] = [];
+    for (const resource of resources) {
+      const kind = this.#pool.kinds.ofResource(resource)!;
+      for (const item of (await client.list(resource)).items) {
+        const slot = this.#pool.slotOf(kind, item.metadata?.namespace, item.metadata?.name ?? '');
+        const object = { apiVersion: kind.apiVersion, kind: kind.kind, ...item };
+        versions.push(this.#pool.version(slot, object, { entries: this.#fixed, serial: 0 }));
+      }
+    }
+    return versions;
   }
 
   /** Applies a write to the draft. `isOutdated` says that its `resourceVersion` is old, even if the content is the same. */
@@ -126,12 +153,12 @@ export class StoryStore {
   }
 
   generatedSlot(create: PooledWrite, number: number): ObjectSlot {
-    const { write, lane } = create;
+    const { write, resource } = create;
     assert(write.verb === 'create', 'only a create has no name');
     const name = (): string =>
       generateObjectName(write.object.metadata?.generateName ?? '', generatedNameBytes(number));
     const slots = remembered(this.#generated, create, () => []);
-    return (slots[number] ??= this.#pool.slot(lane, write.namespace, name()));
+    return (slots[number] ??= this.#pool.slotOf(resource, write.namespace, name()));
   }
 
   #freeUid(draft: StateDraft, slot: ObjectSlot): string {
@@ -147,16 +174,21 @@ export class StoryStore {
     { slot, from, uid, nowMs }: { slot: ObjectSlot; from: ObjectVersion | undefined; uid: string; nowMs: number },
   ): Promise<Applied> {
     const { client, log } = this.#open(from?.stored.entries ?? this.#fixed, nowMs, uid);
-    const write = structuredClone(pooled.write);
+    const write = copyOfWrite(pooled.write);
+    if (from === undefined && this.#createsPrerequisites) await createPrerequisites(client, write);
+    const { length } = log.entries;
     if (write.verb === 'create') write.object.metadata = { ...write.object.metadata, name: slot.name };
     if (pooled.requires !== undefined) conditionOf(write)!.resourceVersion = from?.stored.resourceVersion ?? '1';
-    const [result] = await client.batch([write]);
+    const [result] = await client.batch([write], pooled.options);
     assert(result !== undefined, 'a batch has a result for each write');
     if (!result.ok) return { to: from, answer: remembered(this.#errors, result.error.message, () => result.error) };
-    if (log.entries.length === (from?.stored.entries ?? this.#fixed).length) return { to: from, answer: from! };
+    // A dry run stores nothing, but its answer is the object that it would have stored.
+    if (pooled.options.dryRun === true)
+      return { to: from, answer: this.#pool.version(slot, result.object, { entries: [], serial: -1 }) };
+    if (log.entries.length === length) return { to: from, answer: from! };
     const where = slot.namespace === undefined ? {} : { namespace: slot.namespace };
     const object = await client
-      .get(LANE_RESOURCES[slot.kind], slot.name, where)
+      .get(slot.resource, slot.name, where)
       .catch((error: unknown) => (isApiError(error, 'NotFound') ? undefined : Promise.reject(error as Error)));
     const serial = this.#isReduced ? 0 : (from?.serial ?? 0) + 1;
     const to = object && this.#pool.version(slot, object, { entries: log.entries, serial });
@@ -178,6 +210,26 @@ export class StoryStore {
     });
     return { client: registry.clientFor(API_ONLY_CLUSTER_ADMIN), log };
   }
+}
+
+async function createPrerequisites(client: Client, write: Write): Promise<void> {
+  const { namespace } = write;
+  if (namespace === undefined) return;
+  const body = 'object' in write ? write.object : 'patch' in write ? write.patch.body : undefined;
+  const { kind, spec } = (body ?? {}) as Partial<Pod>;
+  const create = (resource: ResourceRef, object: KubeObject, where = {}) =>
+    client
+      .create(resource, { apiVersion: 'v1', ...object }, where)
+      .catch((error: unknown) => (isApiError(error) ? undefined : Promise.reject(error as Error)));
+  await create(NAMESPACES, { kind: 'Namespace', metadata: { name: namespace } });
+  const name = spec?.serviceAccountName || 'default';
+  if (kind === 'Pod') await create(SERVICE_ACCOUNTS, { kind: 'ServiceAccount', metadata: { name } }, { namespace });
+}
+
+function copyOfWrite(write: Write): Write {
+  if (!('resource' in write)) return structuredClone(write);
+  const { resource, ...rest } = write;
+  return { ...structuredClone(rest), resource };
 }
 
 const isDefault = ({ metadata }: KubeObject): boolean => metadata?.name === 'default';

@@ -3,6 +3,7 @@ import type { HostSafeguardName } from '#actors/safeguards.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import { recordWithSameValue } from '#src/search/case-fields.ts';
+import type { OperatorFault } from '#src/sim/story/operator-faults.ts';
 import { titleOfStep, type StoryStep } from '#src/sim/story/steps.ts';
 
 /** The faults that may happen at any step, each with its name in a sentence. Caches may lag in every story. */
@@ -18,6 +19,17 @@ export const ACTOR_FAULTS = {
 export type ActorFaultCounts = Readonly<Record<keyof typeof ACTOR_FAULTS, number>>;
 export const ACTOR_FAULT_NAMES = Object.keys(ACTOR_FAULTS) as (keyof ActorFaultCounts)[];
 export const NO_ACTOR_FAULTS: ActorFaultCounts = recordWithSameValue(ACTOR_FAULT_NAMES, 0);
+
+/** A user's reconcile function, behind a program that speaks the protocol of reconciler/protocol.ts. */
+export interface StoryReconcilerSpec {
+  readonly command: readonly string[];
+  readonly directory: string;
+  readonly env: Readonly<Record<string, string>>;
+  /** Each run has at most one of them. */
+  readonly faults: readonly OperatorFault[];
+  /** The differences from a calm run that are no finding. */
+  readonly ignore: readonly { object: string; field: string; faults?: OperatorFault[] }[];
+}
 
 export interface ActorStory {
   readonly name: string;
@@ -48,6 +60,8 @@ export interface ActorStory {
   readonly lifecycle?: string;
   /** The path of a module with further invariants. */
   readonly invariants?: string;
+  /** If set, the story is about this reconciler, and `lag` about its caches. Those of Kontiki's controllers do not lag. */
+  readonly reconciler?: StoryReconcilerSpec;
 }
 
 export const ACTOR_STORY_DEFAULTS = {
@@ -92,7 +106,7 @@ export function describeUserStep(step: StoryStep): string {
 }
 
 /** Describes a story with its bounds. */
-export function describeActorStory({ name, faults, lag, maxPods, without, waive }: ActorStory): string {
+export function describeActorStory({ name, faults, lag, maxPods, without, waive, reconciler }: ActorStory): string {
   const counted = ACTOR_FAULT_NAMES.filter((fault) => faults[fault] > 0).map((fault) => {
     const plural = faults[fault] === 1 ? '' : fault === 'crashes' ? 'es' : 's';
     return `${faults[fault]} ${ACTOR_FAULTS[fault]}${plural}`;
@@ -100,6 +114,7 @@ export function describeActorStory({ name, faults, lag, maxPods, without, waive 
   return [
     `${name}, with ${lag === undefined ? 'any lag' : `a lag of up to ${lag}`}`,
     counted.length > 0 ? ` and up to ${counted.join(', ')}` : '',
+    reconciler?.faults.length ? ` and one of the faults ${reconciler.faults.join(', ')}` : '',
     maxPods === undefined ? '' : `, up to ${maxPods} ${maxPods === 1 ? 'Pod' : 'Pods'}`,
     without.length > 0 ? `, without ${without.join(', ')}` : '',
     waive.length > 0 ? `, not checking ${waive.join(', ')}` : '',

@@ -19,6 +19,7 @@ import {
   type ObjectPool,
   type ObjectSlot,
   type ObjectVersion,
+  OTHER_LANE,
   POD_LANE,
   type PooledWrite,
   remembered,
@@ -144,17 +145,16 @@ export class StorySurroundings {
   #addCollection(state: StateDraft, version: ObjectVersion, steps: PossibleStep[]): void {
     const { slot, object } = version;
     const { ownerReferences = [], finalizers = [], deletionTimestamp, uid } = object.metadata ?? {};
-    const isOwned = ownerReferences.length === 0 || ownerReferences.some((owner) => keepsDependents(state, owner));
     let finalizer: string | undefined;
     if (deletionTimestamp === undefined) {
-      if (isOwned) return;
+      if (!isGarbage(state, object)) return;
     } else if (finalizers.includes(FOREGROUND_FINALIZER) && !hasDependents(state, uid))
       finalizer = FOREGROUND_FINALIZER;
     else if (finalizers.includes(JOB_TRACKING_FINALIZER) && !ownerReferences.some((owner) => findOwner(state, owner)))
       finalizer = JOB_TRACKING_FINALIZER;
     else return;
     const take = (to: StateDraft): void => {
-      const where = { resource: LANE_RESOURCES[slot.kind], namespace: slot.namespace, name: slot.name };
+      const where = { resource: slot.resource, namespace: slot.namespace, name: slot.name };
       const body = { metadata: { finalizers: finalizers.filter((one) => one !== finalizer) } };
       const write = this.#writeOf(version, `collect ${finalizer}`, () =>
         finalizer === undefined
@@ -173,9 +173,16 @@ export class StorySurroundings {
   }
 }
 
+/** Returns true if the garbage collector will delete the object. */
+export function isGarbage(state: ActorsState, { metadata: { ownerReferences = [] } = {} }: KubeObject): boolean {
+  return ownerReferences.length > 0 && !ownerReferences.some((owner) => keepsDependents(state, owner));
+}
+
 function findOwner({ lanes }: ActorsState, { kind, uid }: OwnerReference): KubeObject | undefined {
-  const { versions = [] } = lanes[LANE_KINDS.indexOf(kind as LaneKind)]?.store ?? {};
-  return versions.find(({ object }) => object.metadata?.uid === uid)?.object;
+  const isOwner = ({ object }: ObjectVersion): boolean => object.metadata?.uid === uid;
+  // A custom kind may have the name of a built-in one.
+  const own = lanes[LANE_KINDS.indexOf(kind as LaneKind)]?.store.versions.find(isOwner);
+  return (own ?? lanes[OTHER_LANE]!.store.versions.find(isOwner))?.object;
 }
 
 function keepsDependents(state: ActorsState, reference: OwnerReference): boolean {

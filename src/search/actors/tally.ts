@@ -34,6 +34,10 @@ export class StoryTally {
   readonly models = new Set<string>();
   /** Lines for the verdict about what the story has, and no run uses. */
   readonly notes = new Set<string>();
+  /** The faults that a user's reconciler has had in some state. */
+  readonly reconcilerFaults = new Set<string>();
+  /** How often that reconciler has run, and the kinds that it has changed. */
+  reconciler: { runCount: number; writtenKinds: string[] } | undefined;
   /** The waits for a deletion whose object no run has had so far. */
   readonly unseenDeletions: Set<StepOf<'wait'>>;
   readonly lifecycleCalls: ModuleCalls = {};
@@ -75,7 +79,8 @@ export class StoryTally {
   }
 
   /** Counts one visited state. */
-  count({ applied, accepted }: StateJudgement, { faults, told }: StoryFacts): void {
+  count({ applied, accepted }: StateJudgement, { faults, told, reconcilerFault }: StoryFacts): void {
+    if (reconcilerFault !== undefined) this.reconcilerFaults.add(reconcilerFault);
     this.#stepsTaken = Math.max(this.#stepsTaken, told);
     for (const count of applied) count.applied += 1;
     for (const one of accepted) this.accepted.getOrInsert(one.cause!, one);

@@ -1,10 +1,11 @@
 /** Turns the objects and steps of a story into writes, as kubectl would send them. */
+import { findKindByName } from '#src/api/kinds.ts';
 import { type KubeObject, deepEqual } from '#src/api/object.ts';
 import { computeApplyPatch } from '#src/api/patch/apply-patch.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Write } from '#src/client/client.ts';
+import type { Patch, Write } from '#src/client/client.ts';
 import {
   CASCADES,
   isSameObject,
@@ -16,14 +17,14 @@ import {
   titleOfObject,
   whatWaitLacks,
   manifestWithNulls,
+  withoutServerFields,
 } from '#src/sim/story/steps.ts';
 import {
-  LANE_KINDS,
-  LANE_RESOURCES,
   type LaneKind,
   NODE_LANE,
   type ObjectPool,
   type ObjectSlot,
+  type ObjectVersion,
   type PooledWrite,
   remembered,
   POD_LANE,
@@ -41,23 +42,49 @@ const STORY_KINDS: Readonly<Record<string, readonly LaneKind[]>> = {
   Job: ['Job'],
   Service: ['Service'],
   Pod: [],
+  ConfigMap: [],
+  Secret: [],
 };
-/** The kinds that Pods may refer to. Their objects never change. */
+/** The kinds that admission reads. The registry sees one object at a time, with these, so they never change. */
 const FIXED_KINDS: Readonly<Record<string, ResourceRef>> = {
   Namespace: resources.NAMESPACES,
-  ConfigMap: resources.CONFIG_MAPS,
-  Secret: resources.SECRETS,
+  CustomResourceDefinition: resources.CUSTOM_RESOURCE_DEFINITIONS,
   ServiceAccount: resources.SERVICE_ACCOUNTS,
   PriorityClass: { group: 'scheduling.k8s.io', version: 'v1', resource: 'priorityclasses' },
 };
 
-const namespaceOf = ({ kind, metadata }: KubeObject): string | undefined =>
-  kind === 'Namespace' || kind === 'PriorityClass' || kind === 'Node' ? undefined : (metadata?.namespace ?? 'default');
+const definitionsOf = (story: ActorStory): { group: string; scope: string; names: { kind: string } }[] =>
+  manifestsOfStory(story).flatMap((one) =>
+    one.kind === 'CustomResourceDefinition' ? [(one as { spec: ReturnType<typeof definitionsOf>[number] }).spec] : [],
+  );
+
+const definitionOf = ({ apiVersion = '', kind }: KubeObject, story: ActorStory) =>
+  definitionsOf(story).find((spec) => spec?.names?.kind === kind && apiVersion.startsWith(`${spec.group}/`));
+
+function namespaceOf(object: KubeObject, story: ActorStory): string | undefined {
+  const isNamespaced =
+    findKindByName(object.apiVersion ?? '', object.kind ?? '')?.namespaced ??
+    definitionOf(object, story)?.scope !== 'Cluster';
+  return isNamespaced ? (object.metadata?.namespace ?? 'default') : undefined;
+}
+
+/** The built-in kinds that are only data, in a real cluster too. */
+const PASSIVE_KINDS =
+  /^(?:ConfigMap|Secret|Lease|Namespace|ServiceAccount|(?:Cluster)?Role(?:Binding)?|NetworkPolicy)$/;
+
+/** Returns false for a built-in kind on which a real cluster would act, while this world only stores it. */
+export const isKindControlled = (kind: string, story: ActorStory): boolean =>
+  Object.hasOwn(STORY_KINDS, kind) ||
+  PASSIVE_KINDS.test(kind) ||
+  definitionsOf(story).some(({ names }) => names.kind === kind);
 
 /** Returns the kinds whose controllers a story needs. Faults: SIM_STORY for a kind that this world lacks. */
 export function controlledKindsOf(story: ActorStory): Set<LaneKind> {
-  const kinds = manifestsOfStory(story).flatMap(({ kind = '', metadata }) => {
-    if (Object.hasOwn(FIXED_KINDS, kind)) return [];
+  // What a reconciler will create is not known, and its setup may have its roles and the like, which nothing here reads.
+  if (story.reconciler !== undefined) return new Set(Object.values(STORY_KINDS).flat());
+  const kinds = manifestsOfStory(story).flatMap((object) => {
+    const { kind = '', metadata } = object;
+    if (Object.hasOwn(FIXED_KINDS, kind) || definitionOf(object, story) !== undefined) return [];
     if (Object.hasOwn(STORY_KINDS, kind)) return STORY_KINDS[kind]!;
     const known = Object.keys({ ...STORY_KINDS, ...FIXED_KINDS }).join(', ');
     throw storyFault(story, `${kind}/${metadata?.name} is of a kind that this world lacks; it has ${known}`);
@@ -77,12 +104,15 @@ export class StoryUser {
   readonly #setup: UserSetup;
   readonly #manifests: readonly KubeObject[];
   readonly #writes = new Map<string, PooledWrite>();
+  readonly #targets = new Map<StepTarget, ObjectSlot>();
   /**
    * By the number of steps taken, the versions of each object that the user has asked for so far; undefined stands for a
    * deletion. They do not depend on the interleaving, so the first run of the story records them.
    */
   readonly asked: Map<ObjectSlot, readonly (KubeObject | undefined)[]>[] = [];
 
+  /** The stored versions of `fixed` and of the default objects, if a reconciler may read them. */
+  #readable: ObjectVersion[] = [];
   /** The objects that never change, as their manifests have them. */
   readonly fixed: KubeObject[] = [];
 
@@ -96,12 +126,12 @@ export class StoryUser {
     const namespaces = new Map<string, string | undefined>();
     for (const object of this.#manifests) {
       const title = titleOfObject(object);
-      if (remembered(namespaces, title, () => namespaceOf(object)) !== namespaceOf(object))
+      if (remembered(namespaces, title, () => namespaceOf(object, story)) !== namespaceOf(object, story))
         throw storyFault(story, `${title} is in two namespaces; give one of them another name`);
     }
     const fixed = this.#manifests.flatMap((object) => {
       const resource = FIXED_KINDS[object.kind ?? ''];
-      return resource === undefined ? [] : [{ resource, object: withNamespace(object) }];
+      return resource === undefined ? [] : [{ resource, object: withNamespace(object, story) }];
     });
     for (const { object } of fixed) {
       const earlier = this.fixed.find((one) => isSameObject(one, object));
@@ -113,17 +143,22 @@ export class StoryUser {
     await store.createFixed(names, fixed).catch((error: unknown) => {
       throw storyFault(story, errorMessageOf(error));
     });
+    if (story.reconciler !== undefined) this.#readable = await store.listFixed(Object.values(FIXED_KINDS));
   }
 
   /** Creates the nodes, if the story needs any, and the objects of `setup`. */
   createSetup(draft: StateDraft, hasNodes: boolean): void {
     const { story } = this.#setup;
+    for (const version of this.#readable) draft.commit(version.slot, version);
     const status = { conditions: [{ type: 'Ready', status: 'True' }] };
     const nodes = Array.from({ length: hasNodes ? story.nodes : 0 }, (_, index) => {
       return { apiVersion: 'v1', kind: 'Node', metadata: { name: storyNodeName(index) }, status };
     });
     this.asked[0] = new Map(
-      this.#apply(draft, [...nodes, ...story.setup], 'setup').map((slot) => [slot, [draft.stored(slot)?.object]]),
+      this.#apply(draft, { objects: [...nodes, ...story.setup] }, 'setup').map((slot) => [
+        slot,
+        [draft.stored(slot)?.object],
+      ]),
     );
   }
 
@@ -162,7 +197,7 @@ export class StoryUser {
     const step = this.#setup.story.steps[told]!;
     const place = `step ${told + 1} (${describeUserStep(step)})`;
     if (step.do === 'sleep' || step.do === 'pods') throw storyFault(this.#setup.story, `${place}: the search lacks it`);
-    const slots = step.do === 'apply' ? this.#apply(draft, step.objects, place) : this.#change(draft, step, place);
+    const slots = step.do === 'apply' ? this.#apply(draft, step, place) : this.#change(draft, step, place);
     draft.history = draft.history.after('tell', () => ({ told: told + 1 }));
     if (this.asked[told + 1] !== undefined) return;
     const asked = new Map(this.asked[told]);
@@ -172,21 +207,25 @@ export class StoryUser {
   }
 
   /** Creates each object, or applies it to the one that exists. */
-  #apply(draft: StateDraft, objects: readonly KubeObject[], place: string): ObjectSlot[] {
-    return objects.flatMap((object, at) => {
-      const lane = LANE_KINDS.indexOf(object.kind as LaneKind);
-      if (lane < 0) return [];
-      const slot = this.#setup.pool.slot(lane, namespaceOf(object), object.metadata?.name ?? '');
-      const { resource, namespace } = whereOf(slot);
+  #apply(draft: StateDraft, step: Omit<StepOf<'apply'>, 'do'>, place: string): ObjectSlot[] {
+    const { pool, story } = this.#setup;
+    return step.objects.flatMap((object, at) => {
+      const resource = pool.kinds.named(object.kind ?? '', object.apiVersion);
+      if (Object.hasOwn(FIXED_KINDS, object.kind ?? '') && resource?.custom === undefined) return [];
+      if (resource?.apiVersion !== object.apiVersion || resource === undefined)
+        throw storyFault(story, `${place}: the search has ${titleOfObject(object)} only as ${resource?.apiVersion}`);
+      const slot = pool.slotOf(resource, namespaceOf(object, story), object.metadata?.name ?? '');
       const exists = draft.stored(slot) !== undefined;
-      this.#write(draft, `${place}, ${slot.title}`, `${at} ${exists}`, () =>
-        exists
-          ? patchOf(
-              slot,
-              computeApplyPatch(this.#appliedBefore(object), manifestWithNulls(this.#setup.story.steps, object)),
-            )
-          : { verb: 'create', resource, namespace, object: withNamespace(object) },
-      );
+      this.#write(draft, `${place}, ${slot.title}`, `${at} ${exists}`, () => {
+        const manifest = manifestWithNulls(story.steps, object);
+        if (step.isServerSide)
+          return pool.write(patchOf(slot, { type: 'apply', body: withoutServerFields(manifest) }), STORY_MANAGER);
+        return pool.write(
+          exists
+            ? patchOf(slot, computeApplyPatch(this.#appliedBefore(object), manifest))
+            : { verb: 'create', resource, namespace: slot.namespace, object: withNamespace(object, story) },
+        );
+      });
       return [slot];
     });
   }
@@ -196,7 +235,7 @@ export class StoryUser {
   }
 
   #change(draft: StateDraft, step: Exclude<TargetedStep, StepOf<'pods'>>, place: string): ObjectSlot[] {
-    const { story, surroundings } = this.#setup;
+    const { story, pool, surroundings } = this.#setup;
     const slot = this.#slotOf(step);
     if (step.do === 'wait') return [];
     if (step.do === 'lose') {
@@ -209,14 +248,14 @@ export class StoryUser {
       draft.history = draft.history.afterDisturbing(draft.lanes[POD_LANE]!.store.versions.length);
     this.#write(draft, place, '', () => {
       if (step.do === 'delete')
-        return {
+        return pool.write({
           verb: 'delete',
           ...whereOf(slot),
           options: { propagationPolicy: CASCADES[step.cascade ?? 'background'] },
-        };
+        });
       const asked = this.asked[draft.history.facts.told]!.get(slot) ?? [];
       try {
-        return patchOf(slot, patchOfStep(step, [...asked, draft.stored(slot)!.object]));
+        return pool.write(patchOf(slot, patchOfStep(step, [...asked, draft.stored(slot)!.object])));
       } catch (error) {
         throw storyFault(story, `${place}: ${errorMessageOf(error)}`);
       }
@@ -224,39 +263,43 @@ export class StoryUser {
     return [slot];
   }
 
-  #write(draft: StateDraft, place: string, variant: string, build: () => Write): void {
-    const { story, pool, store } = this.#setup;
-    const answer = store.write(
-      draft,
-      remembered(this.#writes, `${place} ${variant}`, () => pool.write(build())),
-    );
+  #write(draft: StateDraft, place: string, variant: string, build: () => PooledWrite): void {
+    const { story, store } = this.#setup;
+    const answer = store.write(draft, remembered(this.#writes, `${place} ${variant}`, build));
     // The refusal of a patch quotes the whole object before it names the field.
     if (answer instanceof Error) throw storyFault(story, `${place}: ${answer.message.replace(/"\{.{200,}\}": /, '')}`);
   }
 
   /** The steps of cases that 0.7.0 has saved have no namespace; it follows from the manifests. */
-  #slotOf({ target, namespace }: StepTarget): ObjectSlot {
-    const [kind, name = ''] = target.split('/');
-    const lane = LANE_KINDS.indexOf(kind as LaneKind);
-    if (lane < 0)
-      throw storyFault(this.#setup.story, `${target} cannot change in this world; these can: ${LANE_KINDS.join(', ')}`);
-    const manifest =
-      this.#manifests.find((one) => one.kind === kind && one.metadata?.name === name) ??
-      this.#manifests.find((one) => namespaceOf(one) !== undefined);
-    return this.#setup.pool.slot(
-      lane,
-      lane === NODE_LANE ? undefined : (namespace ?? (manifest && namespaceOf(manifest))),
-      name,
-    );
+  #slotOf(step: StepTarget): ObjectSlot {
+    return remembered(this.#targets, step, () => {
+      const { story, pool } = this.#setup;
+      const [kind = '', name = ''] = step.target.split('/');
+      const named = this.#manifests.find((one) => one.kind === kind && one.metadata?.name === name);
+      const resource = pool.kinds.named(kind, named?.apiVersion);
+      if (resource === undefined)
+        throw storyFault(story, `${step.target} is of no kind that the API has; check its spelling`);
+      if (Object.hasOwn(FIXED_KINDS, kind) && resource.custom === undefined)
+        throw storyFault(story, `${step.target} cannot change in the search; --target simulator takes that`);
+      const manifest = named ?? this.#manifests.find((one) => namespaceOf(one, story) !== undefined);
+      const namespace = step.namespace ?? (manifest && namespaceOf(manifest, story));
+      return pool.slotOf(resource, resource.namespaced ? namespace : undefined, name);
+    });
   }
 }
 
-const whereOf = ({ kind, namespace, name }: ObjectSlot) => ({ resource: LANE_RESOURCES[kind], namespace, name });
+/** The manager of a server-side apply, as on whole nodes. */
+const STORY_MANAGER = { fieldManager: 'story', force: true };
 
-const patchOf = (slot: ObjectSlot, { type, body }: { type: 'merge' | 'strategic' | 'json'; body: unknown }): Write =>
-  ({ verb: 'patch', ...whereOf(slot), patch: { type, body, fieldValidation: 'Strict' } }) as Write;
+const whereOf = ({ resource, namespace, name }: ObjectSlot) => ({ resource, namespace, name });
 
-function withNamespace(object: KubeObject): KubeObject {
-  const namespace = namespaceOf(object);
+const patchOf = (slot: ObjectSlot, { type, body }: Pick<Patch, 'type' | 'body'>): Write => ({
+  verb: 'patch',
+  ...whereOf(slot),
+  patch: { type, body, fieldValidation: 'Strict' },
+});
+
+function withNamespace(object: KubeObject, story: ActorStory): KubeObject {
+  const namespace = namespaceOf(object, story);
   return namespace === undefined ? object : { ...object, metadata: { ...object.metadata, namespace } };
 }

@@ -27,7 +27,8 @@ export function tellActorStep(story: ActorStory, taken: TakenStep): string {
     if (event.type === 'stored') return [tellChange(event)];
     if (event.type === 'refused') return [`${tellRequest(event.write)} fails (${event.reason})`];
     if (event.type === 'sent') return [`it sends: ${event.requests.map(tellRequest).join(', ')}`];
-    return event.type === 'seen' && taken.step.do === 'see' ? [tellChange(event)] : [];
+    if (event.type === 'said') return [event.text];
+    return event.type === 'seen' && ['see', 'reconciler-sees'].includes(taken.step.do) ? [tellChange(event)] : [];
   });
   const pods = tellPods(after) === tellPods(before) ? '' : ` [${tellPods(after)}]`;
   return `${tellCause(story, taken)}${effects.length > 0 ? `: ${effects.join('; ')}` : ''}${pods}`;
@@ -57,6 +58,17 @@ function tellCause(story: ActorStory, { step: { do: name, of, nth = 0 }, before,
     'lose-pod': () => '⚡ a Pod is lost',
     'lose-node': () => `⚡ ${of} is lost`,
     collect: () => 'the garbage collector acts',
+    'reconciler-acts': () => `the reconcile of ${of} ${before.reconciler?.run === undefined ? 'begins' : 'goes on'}`,
+    'reconciler-sees': () => "the reconciler's cache sees",
+    'former-acts': () => `the former instance goes on with ${of}`,
+    'former-write-arrives': () => 'the write of the former instance arrives',
+    kill: () => '⚡ the reconciler is killed, and starts again',
+    'lost-answer': () => `⚡ the reconcile of ${of} gets no answer to a write`,
+    'stale-state': () => 'an API server falls behind',
+    'restart-stale': () => '⚡ the reconciler starts again, and fills its caches from that server',
+    'missed-state': () => `⚡ the reconciler's watch of ${of} expires, and it lists again`,
+    'leader-change': () => `⚡ a new instance takes over during the reconcile of ${of}`,
+    'second-instance': () => `⚡ a second instance starts during the reconcile of ${of}`,
     user: () => `the user ${describeUserStep(story.steps[before.history.facts.told]!)}`,
     heal: () => 'the faults stop, and everything takes its turn',
     repeat: () => 'the state is one that it was before',
@@ -83,8 +95,8 @@ export function tellPods({ lanes }: ActorsState): string {
 
 function tellRequest(request: StoreRequest): string {
   if (!isWriteRequest(request)) return `get ${request.title}`;
-  const { write, slot, lane } = request;
-  const title = slot?.title ?? `a ${LANE_KINDS[lane]}`;
+  const { write, slot, resource } = request;
+  const title = slot?.title ?? `a ${resource.kind}`;
   const replicas =
     write.verb === 'patch' ? (write.patch.body as { spec?: { replicas?: number } }).spec?.replicas : undefined;
   if (replicas !== undefined) return `scale ${title} to ${replicas}`;

@@ -54,6 +54,12 @@ export function manifestWithNulls(steps: readonly StoryStep[], object: KubeObjec
     : (JSON.parse(step.withNulls) as KubeObject[])[step.objects.indexOf(object)]!;
 }
 
+/** A manifest that was exported from a cluster has these fields, for which a server-side apply would be rejected. */
+export function withoutServerFields(object: KubeObject): KubeObject {
+  const { managedFields: _managers, resourceVersion: _version, uid: _uid, ...metadata } = object.metadata ?? {};
+  return { ...object, metadata };
+}
+
 export const titleOfObject = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata?.name}`;
 
 export const isSameObject = (a: KubeObject, b: KubeObject): boolean =>

@@ -72,7 +72,7 @@ export function excuseFor(name: string): DifferenceFilter {
   const own = ACCEPTED.filter(({ story }) => story.test(name));
   return (difference, fault) => {
     const text = `${difference.object} ${difference.field}: ${difference.found}`;
-    const accepted = own.find(({ faults, what }) => faults.includes(fault.kind) && what.test(text));
+    const accepted = own.find(({ faults, what }) => faults.some((one) => one === fault.kind) && what.test(text));
     return usual(difference, fault) ?? accepted?.reason;
   };
 }

@@ -1,0 +1,91 @@
+/** Makes a story of the search out of an experiment on a controller that has `reconcile`, and gives its verdict. Pure. */
+import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
+import type { ControllerExperiment, ControllerVariant } from '#src/lab/controllers/experiment.ts';
+import { FaultFreeReferenceRuns } from '#src/lab/controllers/reference.ts';
+import { withNamespacesOfManifests } from '#src/lab/story/former-forms.ts';
+import type { ObservedObject } from '#src/lab/story/pretended-nodes.ts';
+import type { StoryOutcome } from '#src/lab/story/verdict.ts';
+import { wrapList } from '#src/lab/verdict/text.ts';
+import { assert } from '#src/base/fault.ts';
+import type { EndComparer } from '#src/search/actors/reconciler/guarantees.ts';
+import { ACTOR_STORY_DEFAULTS, type ActorStory } from '#src/search/actors/story.ts';
+import { isKindControlled } from '#src/search/actors/user.ts';
+
+/** A variant with a planted mistake gets only the faults that must find it. */
+export function storyOfReconciler(
+  experiment: ControllerExperiment,
+  variant: ControllerVariant,
+  name: string,
+): ActorStory {
+  const { setup, story, bounds, nodes, accept, ignore, invariants } = experiment;
+  const { controller, faults, expect } = variant;
+  assert(controller.type === 'reconcile', 'the file was read for the search');
+  const { command, directory, env } = controller;
+  return {
+    ...ACTOR_STORY_DEFAULTS,
+    ...bounds,
+    ...(invariants !== undefined && { invariants }),
+    name,
+    setup,
+    steps: withNamespacesOfManifests(setup, story),
+    nodes: Math.max(1, nodes),
+    accept,
+    reconciler: { command, directory, env, ignore, faults: expect.length > 0 ? expect : faults },
+  };
+}
+
+/** Compares as the runs on a cluster are compared. */
+export function endComparerOf({ reconciler }: ActorStory): EndComparer {
+  const excuse = createDifferenceFilter(reconciler?.ignore ?? []);
+  const snapshotOf = (objects: readonly object[]) => ({
+    objects: objects as ObservedObject[],
+    created: [],
+    deleted: [],
+  });
+  return (calm) => {
+    const reference = new FaultFreeReferenceRuns(
+      calm.map((objects) => ({ steps: [{ snapshot: snapshotOf(objects) }] })),
+    );
+    return (objects, kind) =>
+      reference.compare(0, snapshotOf(objects)).filter((one) => excuse(one, { kind: kind }) === undefined);
+  };
+}
+
+/** Adds what is particular to a reconciler. A finding that the variant `expect`s becomes an accepted cause. */
+export function withReconcilerEvidence(
+  story: ActorStory,
+  { expect, namesFaults }: Pick<ControllerVariant, 'expect' | 'namesFaults'>,
+  outcome: StoryOutcome,
+): { story: ActorStory; outcome: StoryOutcome } {
+  const { tally, findings = [], doubts = [] } = outcome;
+  const { runCount = 0, writtenKinds = [] } = tally.reconciler ?? {};
+  if (findings.length > 0 && expect.length > 0)
+    return {
+      story: { ...story, accept: findings.map(({ cause }) => cause) },
+      outcome: { ...outcome, summary: `a finding as expected, with ${expect.join(', ')}`, notes: [], doubts: [] },
+    };
+  if (findings.length > 0 || doubts.length > 0) return { story, outcome: { ...outcome, notes: [] } };
+  const missed = expect.map((kind) => ({
+    cause: `no finding with ${kind}`,
+    message: `expected a finding with ${kind}, and there is none`,
+  }));
+  const idle = story.reconciler!.faults.filter((fault) => !tally.reconcilerFaults.has(fault));
+  const notes = [
+    `the reconciler ran ${runCount.toLocaleString('en-US')} times, and again in new processes`,
+    ...wrapList('it wrote:', writtenKinds),
+    ...wrapList(
+      'no controller acts here on:',
+      writtenKinds.filter((kind) => !isKindControlled(kind, story)),
+    ),
+    ...wrapList('could not happen:', idle),
+  ];
+  const reasons = [
+    ...(writtenKinds.length === 0
+      ? ['the reconciler never wrote anything; let the story create an object that it handles']
+      : []),
+    ...(namesFaults === true
+      ? idle.map((fault) => `no ${fault} could happen in this story; remove it from 'faults'`)
+      : []),
+  ];
+  return { story, outcome: { ...outcome, notes, findings: missed, doubts: reasons } };
+}

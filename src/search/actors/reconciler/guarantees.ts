@@ -1,0 +1,165 @@
+/** What every reconciler is judged by, without any invariant of its own. All of it is asked when nothing more happens. */
+import type { KubeObject } from '#src/api/object.ts';
+import { broken, type CheckAnswer, HOLDS, notApplicable } from '#src/sim/check.ts';
+import type { OperatorFault } from '#src/sim/story/operator-faults.ts';
+import { manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
+import { CONVERGES, WAKE_UPS } from '../checks.ts';
+import type { ObjectSlot } from '../objects.ts';
+import type { StateDraft } from '../state.ts';
+import type { ActorStory } from '../story.ts';
+import type { StoryAnswer } from '../tally.ts';
+import type { StoryReconciler } from './reconciler.ts';
+import { DELETIONS_COUNTED_MAX } from './state.ts';
+
+export interface EndDifference {
+  readonly object: string;
+  readonly field: string;
+  readonly expected: string;
+  readonly found: string;
+}
+
+/**
+ * Takes the objects of calm runs that differ only in their seeds. The result compares other objects with them, and leaves out
+ * what the story ignores under a fault.
+ */
+export type EndComparer = (
+  calm: readonly (readonly KubeObject[])[],
+) => (objects: readonly KubeObject[], fault: OperatorFault | undefined) => EndDifference[];
+
+/** The suffixes that the search generates (store.ts). Which one an object gets depends on the order of steps. */
+const GENERATED_SUFFIX = /(?<=[a-z\d]-)([a-z\d])\1{4}(?![a-z\d])/g;
+
+export class ReconcilerGuarantees {
+  readonly #story: ActorStory;
+  readonly #reconciler: StoryReconciler;
+  readonly #compareEnds: EndComparer;
+  readonly #named: ReadonlySet<string>;
+  /** By the number of the user's steps, the states in which the calm runs came to rest. */
+  readonly #calm = new Map<number, StateDraft[]>();
+  readonly #comparisons = new Map<number, ReturnType<EndComparer>>();
+
+  constructor(story: ActorStory, reconciler: StoryReconciler, compareEnds: EndComparer) {
+    this.#story = story;
+    this.#reconciler = reconciler;
+    this.#compareEnds = compareEnds;
+    this.#named = new Set(manifestsOfStory(story).map(titleOfObject));
+  }
+
+  /** Notes a state at rest of a run without faults or lag, in which each step of the user has waited for rest. */
+  noteCalmState(state: StateDraft): void {
+    this.#calm.getOrInsert(state.history.facts.told, []).push(state);
+  }
+
+  /** Throws `NotLearnedYet`. `hasCalmRuns` is false while those are still being played. */
+  askAtRest(state: StateDraft, hasCalmRuns: boolean): StoryAnswer[] {
+    const calm = hasCalmRuns ? this.#calm.get(state.history.facts.told) : undefined;
+    return [
+      ...this.#askOfReconciles(state),
+      ...this.#askOfDeletions(state),
+      ...(calm === undefined ? [] : [...this.#askOfLostObjects(state, calm[0]!), ...this.#askOfEnd(state, calm)]),
+    ];
+  }
+
+  #askOfReconciles(state: StateDraft): StoryAnswer[] {
+    const { worker, caches, watches } = this.#reconciler;
+    const { timed } = state.reconciler!;
+    const isOver = state.history.facts.told === this.#story.steps.length;
+    const slots = new Set([...caches.stored(state, watches.primary).versions.map(({ slot }) => slot), ...timed]);
+    if (slots.size === 0) return [{ rule: CONVERGES, answer: isOver ? HOLDS : NOT_OVER }];
+    return [...slots].flatMap((slot) => {
+      const { changed, end } = worker.rehearse(state, slot);
+      const woken =
+        changed && broken(`a reconcile of ${slot.title} would change ${changed.title}, but nothing wakes it`);
+      // Until the story's end, it may wait for an object that the user has yet to create.
+      const fails = timed.includes(slot) && end.error !== undefined;
+      const ends = fails ? broken(`the reconcile of ${slot.title} fails forever: ${end.error}`) : HOLDS;
+      return [
+        this.#answer(WAKE_UPS, slot, woken ?? HOLDS),
+        isOver ? this.#answer(CONVERGES, slot, ends) : { rule: CONVERGES, answer: NOT_OVER },
+      ];
+    });
+  }
+
+  #askOfDeletions(state: StateDraft): StoryAnswer[] {
+    const { told } = state.history.facts;
+    const { made, deleted } = state.reconciler!;
+    const hasDeleted = deleted.length > 0 || this.#story.steps.slice(0, told).some((step) => step.do === 'delete');
+    const stuck = state.lanes.flatMap(({ store }) =>
+      store.versions.filter(({ object }) => object.metadata?.deletionTimestamp),
+    );
+    const leaked = made.filter(
+      // One that still has an owner is shared, and the garbage collector will remove it with the last.
+      ({ slot, isOrphaned }) => isOrphaned && state.stored(slot)?.object.metadata?.ownerReferences === undefined,
+    );
+    return [
+      ...['finalizers', 'leaks'].map((rule) => ({
+        rule,
+        answer: hasDeleted ? HOLDS : notApplicable('nothing was deleted'),
+      })),
+      ...stuck.map(({ slot, object }) => {
+        const why = `${slot.title} is never removed: it keeps the finalizer ${object.metadata?.finalizers?.join(', ')}`;
+        return this.#answer('finalizers', slot, broken(why));
+      }),
+      ...leaked.map(({ slot, owner }) =>
+        this.#answer('leaks', slot, broken(`${slot.title} has outlived the ${owner.title} for which it was created`)),
+      ),
+    ];
+  }
+
+  /** An object that was deleted and made again looks as before, but a claim or a password has lost its content. */
+  #askOfLostObjects(state: StateDraft, calm: StateDraft): StoryAnswer[] {
+    const countIn = ({ reconciler }: StateDraft, slot: ObjectSlot): number =>
+      reconciler!.deleted.filter((one) => one === slot).length;
+    const all = new Set([...state.reconciler!.deleted, ...calm.reconciler!.deleted]);
+    if (all.size === 0) return [{ rule: 'deletions', answer: HOLDS }];
+    return [...all].map((slot) => {
+      const count = countIn(state, slot);
+      const usual = countIn(calm, slot);
+      if (usual === DELETIONS_COUNTED_MAX)
+        return this.#answer('deletions', slot, notApplicable('it is deleted too often'));
+      const why = `the reconciler has deleted ${slot.title} ${count === 1 ? 'once' : `${count} times`}, and in a calm run ${['never', 'once'][usual] ?? `${usual} times`}`;
+      return this.#answer('deletions', slot, count > usual ? broken(why) : HOLDS);
+    });
+  }
+
+  #askOfEnd(state: StateDraft, calm: readonly StateDraft[]): StoryAnswer[] {
+    const { told, reconcilerFault } = state.history.facts;
+    const compare = this.#comparisons.getOrInsertComputed(told, () =>
+      this.#compareEnds(calm.map((one) => this.#comparedObjectsOf(one))),
+    );
+    const differences = compare(this.#comparedObjectsOf(state), reconcilerFault).map(
+      ({ object, field, expected, found }) => {
+        const what = field === 'count' ? `there are ${found} of ${object}` : `${object} has ${field} ${found}`;
+        const answer = broken(`${what}, and in a calm run ${expected}`);
+        return { rule: 'sameEnd', subject: `${field} of ${object}`, answer };
+      },
+    );
+    return [{ rule: 'sameEnd', answer: HOLDS }, ...differences];
+  }
+
+  /** The story's objects and the reconciler's, without what built-in controllers record of the way there. */
+  #comparedObjectsOf(state: StateDraft): KubeObject[] {
+    const made = new Set(state.reconciler!.made.map(({ slot }) => slot));
+    const { primary } = this.#reconciler.watches;
+    return state.lanes
+      .flatMap(({ store }) => store.versions.filter(({ slot }) => made.has(slot) || this.#named.has(slot.title)))
+      .map(({ slot, object }) => {
+        const copy = JSON.parse(JSON.stringify(object).replace(GENERATED_SUFFIX, 'xxxxx')) as KubeObject & {
+          status?: unknown;
+          spec?: { nodeName?: string };
+        };
+        if (slot.resource.custom !== undefined) return copy;
+        if (slot.resource !== primary || slot.resource.group === 'apps') delete copy.status;
+        delete copy.spec?.nodeName;
+        delete copy.metadata?.annotations?.['deployment.kubernetes.io/revision'];
+        return copy;
+      });
+  }
+
+  /** A generated name differs between runs, so it cannot be part of a cause. */
+  #answer(rule: string, { title }: ObjectSlot, answer: CheckAnswer): StoryAnswer {
+    return { rule, subject: title.replace(GENERATED_SUFFIX, '*'), answer };
+  }
+}
+
+const NOT_OVER = notApplicable('the story never ended');

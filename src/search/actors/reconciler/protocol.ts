@@ -1,0 +1,128 @@
+/** One process of a user's reconciler, and the lines of JSON that it exchanges with the search (docs/reference/reconcilers.md). */
+import type { ApiKind } from '#src/api/kinds.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import type { LineProcess, LineProcessCommand } from '#src/base/ports/line-process.ts';
+import {
+  booleanValidator,
+  listValidator,
+  nonEmptyTextValidator,
+  objectValidator,
+  optionalValidator,
+  stringValidator,
+} from '#src/base/validators.ts';
+import { isRecord } from '#src/base/is-record.ts';
+
+export interface ReconcilerPorts {
+  readonly start: (command: LineProcessCommand) => LineProcess;
+  readonly wallMs: () => number;
+}
+
+export type ReconcilerCommand = Omit<LineProcessCommand, 'prefix'>;
+
+/** `go run` may have to download and compile Kubernetes' libraries first. */
+const START_MS = 600_000;
+const ANSWER_MS = 60_000;
+/** How often a reconciler may go on asking after its run was aborted. */
+const ABORTS_MAX = 100;
+
+const KIND = objectValidator({ apiVersion: nonEmptyTextValidator, kind: nonEmptyTextValidator });
+const KEY = objectValidator({ namespace: optionalValidator(stringValidator), name: nonEmptyTextValidator });
+const HELLO = objectValidator({
+  for: KIND,
+  owns: optionalValidator(listValidator(KIND)),
+  watches: optionalValidator(listValidator(KIND)),
+  again: optionalValidator(listValidator(nonEmptyTextValidator)),
+});
+const API_CALL = objectValidator({
+  method: nonEmptyTextValidator,
+  path: nonEmptyTextValidator,
+  body: (value: unknown) => value,
+  contentType: optionalValidator(stringValidator),
+  live: optionalValidator(booleanValidator),
+});
+const DONE = objectValidator({
+  done: objectValidator({
+    error: optionalValidator(stringValidator),
+    requeue: optionalValidator(booleanValidator),
+    wake: optionalValidator(listValidator(KEY)),
+  }),
+});
+
+export type ReconcilerHello = ReturnType<typeof HELLO>;
+export type ReconcilerApiCall = ReturnType<typeof API_CALL>;
+export type ReconcilerMessage = ReconcilerApiCall | ReturnType<typeof DONE> | { random: true };
+
+/** The program or its file is wrong. */
+export const reconcilerMistake = (message: string): Fault => new Fault('LAB_CONTROLLER', message, 'never');
+/** The reconciler may be right, but the search cannot judge it. */
+export const reconcilerUnjudged = (message: string): Fault => new Fault('SIM_RECONCILER_UNJUDGED', message, 'never');
+
+export class ReconcilerProcess {
+  readonly hello: ReconcilerHello;
+  readonly #lines: LineProcess;
+  #isInRun = false;
+
+  /** Faults: LAB_CONTROLLER. */
+  static async start(
+    ports: ReconcilerPorts,
+    command: ReconcilerCommand,
+    served: readonly ApiKind[],
+  ): Promise<ReconcilerProcess> {
+    // Times are compared as text, so they must not depend on the machine's zone.
+    const lines = ports.start({ ...command, env: { TZ: 'UTC', ...command.env }, prefix: 'kontiki ' });
+    const kinds = served.map(({ apiVersion, kind, resource, namespaced }) => ({
+      apiVersion,
+      kind,
+      resource,
+      namespaced,
+    }));
+    try {
+      const line = await lines.exchange(JSON.stringify({ start: { protocol: 1, kinds } }), START_MS);
+      return new ReconcilerProcess(lines, HELLO(JSON.parse(line), ''));
+    } catch (error) {
+      lines.stop();
+      throw reconcilerMistake(`the reconciler did not say what it watches: ${errorMessageOf(error)}`);
+    }
+  }
+
+  private constructor(lines: LineProcess, hello: ReconcilerHello) {
+    this.#lines = lines;
+    this.hello = hello;
+  }
+
+  /** Ends the run that waits for an answer, if there is one. */
+  async abort(): Promise<void> {
+    let count = 0;
+    while (this.#isInRun) {
+      if ((count += 1) > ABORTS_MAX)
+        throw reconcilerUnjudged(
+          `the reconciler repeats a failed request over ${ABORTS_MAX} times; let it return the error`,
+        );
+      await this.exchange('{"abort":true}');
+    }
+  }
+
+  /** Faults: LAB_CONTROLLER, SIM_RECONCILER_UNJUDGED. */
+  async exchange(line: string): Promise<string> {
+    const reply = await this.#lines.exchange(line, ANSWER_MS).catch((error: unknown) => {
+      if (!isFault(error, 'LINE_PROCESS_SILENT')) throw reconcilerUnjudged(errorMessageOf(error));
+      throw reconcilerUnjudged(`the reconciler waits for something outside the API: ${errorMessageOf(error)}`);
+    });
+    this.#isInRun = !('done' in parseReconcilerMessage(reply));
+    return reply;
+  }
+
+  stop(): void {
+    this.#lines.stop();
+  }
+}
+
+export function parseReconcilerMessage(line: string): ReconcilerMessage {
+  try {
+    const value: unknown = JSON.parse(line);
+    if (isRecord(value) && value['random'] === true) return { random: true };
+    return isRecord(value) && 'done' in value ? DONE(value, '') : API_CALL(value, '');
+  } catch (error) {
+    throw reconcilerMistake(`the reconciler wrote ${line.slice(0, 200)}: ${errorMessageOf(error)}`);
+  }
+}

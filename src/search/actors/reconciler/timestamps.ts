@@ -1,0 +1,50 @@
+/**
+ * Translates between the story's time, which stands still, and the real clock that an unchanged reconciler reads. Every
+ * timestamp that it gets is shifted so that the story's present is the start of its run, and those that it writes are
+ * shifted back. So `lastTransitionTime: now` is the same in every run, and an object's age is what the story says.
+ */
+import { formatTime } from '#src/api/object.ts';
+import { STORY_EPOCH_MS } from '../history.ts';
+
+const TIMESTAMP = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|\+00:00)/g;
+/** A time that is computed from the clock is rounded down to this, since it comes up to `RUN_MS_MAX` late. */
+const ROUNDING_MS = 10_000;
+export const RUN_MS_MAX = ROUNDING_MS - 2000;
+
+export const withoutTimestamps = (text: string): string => text.replace(TIMESTAMP, '');
+
+/** The translation for one run. */
+export class ReconcilerClock {
+  readonly startMs: number;
+  readonly #shiftMs: number;
+  readonly #given = new Map<number, string>();
+
+  constructor({ storyMs, realMs }: { storyMs: number; realMs: number }) {
+    this.startMs = realMs - (realMs % 1000);
+    this.#shiftMs = this.startMs - (storyMs - (storyMs % 1000));
+  }
+
+  toReal(text: string): string {
+    return text.replace(TIMESTAMP, (stamp) => {
+      const storyMs = Date.parse(stamp);
+      if (!(storyMs >= STORY_EPOCH_MS)) return stamp;
+      this.#given.set(storyMs + this.#shiftMs, stamp);
+      return storyMs % 1000 === 0 && !stamp.includes('.')
+        ? formatTime(storyMs + this.#shiftMs)
+        : new Date(storyMs + this.#shiftMs).toISOString().replace('Z', '000Z');
+    });
+  }
+
+  toStory(text: string): string {
+    return text.replace(TIMESTAMP, (stamp) => {
+      const realMs = Date.parse(stamp);
+      const aheadMs = realMs - this.startMs;
+      // A reading of the clock may happen to equal a time that was given, so both must translate alike.
+      const isNow = aheadMs >= 0 && aheadMs < ROUNDING_MS;
+      if (!isNow && this.#given.has(realMs)) return this.#given.get(realMs)!;
+      if (!(aheadMs >= 0)) return stamp;
+      const rounded = formatTime(realMs - (aheadMs % ROUNDING_MS) - this.#shiftMs);
+      return stamp.includes('.') ? rounded.replace('Z', '.000000Z') : rounded;
+    });
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * The one worker of a user's reconciler. A step takes its run through the reads of its caches, up to and including one request
+ * to the store.
+ *
+ * Joining those loses no order. Nobody else reads these caches, and they may lag by any amount. So a run that reads now and
+ * writes later is the same as one that does both later, on caches that have stayed behind.
+ */
+import { ApiError } from '#src/api/api-error.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
+import { assert } from '#src/base/fault.ts';
+import { type ObjectPool, type ObjectSlot, type ObjectVersion, type PooledWrite, sortedJson } from '../objects.ts';
+import { StateDraft, type StepEvent } from '../state.ts';
+import type { StoreAnswer, StoryStore } from '../store.ts';
+import { isGarbage } from '../surroundings.ts';
+import { changeReconciler, type ReconcilerCaches } from './caches.ts';
+import type { ReconcilerCall, ReconcilerCalls } from './calls.ts';
+import type { ReconcileEnd, ReconcilerAnswer, ReconcilerRequest } from './requests.ts';
+import { byId, DELETIONS_COUNTED_MAX, type ReconcilerRun } from './state.ts';
+import { withoutTimestamps } from './timestamps.ts';
+
+const TIMED_OUT = new ApiError(504, 'Timeout', 'the request timed out; it may or may not have been applied');
+const NO_NAMESPACE = new ApiError(404, 'NotFound', 'its namespace does not exist');
+
+/** What becomes of the write of a step: it is answered, applied without an answer, or not sent yet. */
+export type WriteFate = 'answered' | 'unanswered' | 'held';
+
+export interface Rehearsal {
+  readonly end: ReconcileEnd;
+  /** The first object that the run would change, apart from its timestamps. */
+  readonly changed: ObjectSlot | undefined;
+}
+
+interface WorkerSetup {
+  readonly pool: ObjectPool;
+  readonly store: StoryStore;
+  readonly calls: ReconcilerCalls;
+  readonly caches: ReconcilerCaches;
+}
+
+export class ReconcilerWorker {
+  /** The kinds that the reconciler has changed in any state. */
+  readonly writtenKinds = new Set<ApiKind>();
+  readonly #setup: WorkerSetup;
+
+  constructor(setup: WorkerSetup) {
+    this.#setup = setup;
+  }
+
+  /** Takes an object out of the queue. Its timer goes too: it may always have fired just before, to no effect. */
+  begin(draft: StateDraft, slot: ObjectSlot): ReconcilerRun<ReconcilerCall> {
+    const { queued, timed } = draft.reconciler!;
+    const { nowMs } = draft.history.facts;
+    const isOther = (one: ObjectSlot): boolean => one !== slot;
+    changeReconciler(draft, { queued: queued.filter(isOther), timed: timed.filter(isOther) });
+    const message = () => ({ reconcile: { namespace: slot.namespace ?? '', name: slot.name } });
+    const input = { key: `${nowMs} ${slot.id}`, title: `the reconcile of ${slot.title}`, nowMs, message };
+    return { slot, call: this.#setup.calls.first(input), unusedSeed: undefined };
+  }
+
+  /** Returns the run where it waits after one step, or has ended. With `held`, it stops before a write. */
+  step(draft: StateDraft, from: ReconcilerRun, fate: WriteFate): ReconcilerRun<ReconcilerCall> {
+    const { calls, caches } = this.#setup;
+    const readKinds = new Set<ApiKind>();
+    let { call, unusedSeed } = from as ReconcilerRun<ReconcilerCall>;
+    let hasAskedStore = false;
+    for (let { request } = call; request.do !== 'end'; { request } = call) {
+      let answer: ReconcilerAnswer;
+      if (request.do === 'constant') answer = request.answer;
+      else if (request.do === 'random') {
+        answer = draft.reconciler!.seedCount + 1;
+        unusedSeed = answer;
+        changeReconciler(draft, { seedCount: answer });
+      } else if (hasAskedStore || (request.do === 'write' && fate === 'held')) break;
+      else if (request.do === 'write') {
+        const { lanes } = draft;
+        const before = lanes[request.write.lane];
+        answer = this.write(draft, from.slot, request.write);
+        if (lanes[request.write.lane] !== before) unusedSeed = undefined;
+        if (fate === 'unanswered') answer = TIMED_OUT;
+        hasAskedStore = true;
+      } else {
+        // A cache may move on between two reads.
+        const mayMove = !request.isLive && caches.viewOf(draft, request.resource).unseen.length > 0;
+        if (mayMove && readKinds.has(request.resource)) break;
+        if (request.isLive) hasAskedStore = true;
+        else readKinds.add(request.resource);
+        answer = caches.read(draft, request);
+        draft.events?.push(readEventOf(request, answer, mayMove));
+      }
+      call = calls.after(call, answer);
+    }
+    if (call.request.do === 'end') this.#end(draft, call, unusedSeed);
+    return { slot: from.slot, call, unusedSeed };
+  }
+
+  /** A seed from which nothing was stored is given out again. Otherwise each retry that draws one would be a new state. */
+  #end(draft: StateDraft, { request }: ReconcilerCall, unusedSeed: number | undefined): void {
+    if (unusedSeed === draft.reconciler!.seedCount) changeReconciler(draft, { seedCount: unusedSeed - 1 });
+    draft.events?.push({ type: 'said', text: tellEnd(request as ReconcileEnd) });
+  }
+
+  /** `owner` is the object that is being reconciled. */
+  write(draft: StateDraft, owner: ObjectSlot, write: PooledWrite): StoreAnswer {
+    const { pool, store } = this.#setup;
+    const { namespace } = write.write;
+    if (
+      namespace !== undefined &&
+      draft.stored(pool.slotOf(pool.kinds.named('Namespace', 'v1')!, '', namespace)) === undefined
+    ) {
+      draft.events?.push({ type: 'refused', write, reason: NO_NAMESPACE.message });
+      return NO_NAMESPACE;
+    }
+    const before = write.slot && draft.stored(write.slot);
+    const answer = store.write(draft, write);
+    if (answer instanceof Error) return answer;
+    const { slot } = answer;
+    const after = draft.stored(slot);
+    if (after === before) draft.events?.push({ type: 'said', text: `its write changes nothing in ${slot.title}` });
+    else this.writtenKinds.add(slot.resource);
+    const { made, deleted } = draft.reconciler!;
+    // What it changes for another object of the same name, it has taken over.
+    const others = made.filter((one) => one.slot !== slot || !one.isOrphaned);
+    if (after !== undefined && after !== before && (before === undefined || others.length < made.length)) {
+      const entry = { slot, owner, isOrphaned: draft.stored(owner) === undefined };
+      changeReconciler(draft, { made: [...others, entry].sort((a, b) => byId(a.slot, b.slot)) });
+    }
+    if (before === undefined && after !== undefined && isGarbage(draft, after.object))
+      changeReconciler(draft, { futileCreates: draft.reconciler!.futileCreates + 1 });
+    const isCounted = write.write.verb === 'delete' && after !== before && !before?.object.metadata?.generateName;
+    if (isCounted && deleted.filter((one) => one === slot).length < DELETIONS_COUNTED_MAX)
+      changeReconciler(draft, { deleted: [...deleted, slot].sort(byId) });
+    return answer;
+  }
+
+  /** Plays a whole reconcile on a copy of the state, `laterMs` from now. */
+  rehearse(state: StateDraft, slot: ObjectSlot, laterMs = 0): Rehearsal {
+    const events: StepEvent[] = [];
+    const draft = new StateDraft(state, events);
+    if (laterMs > 0) draft.history = draft.history.afterTime(draft.history.facts.nowMs + laterMs);
+    let run = this.begin(draft, slot);
+    while (run.call.request.do !== 'end') {
+      const { call } = run;
+      run = this.step(draft, run, 'answered');
+      assert(run.call !== call, `each step of the reconcile of ${slot.title} reads or writes something`);
+    }
+    const isReal = (event: StepEvent): boolean => event.type === 'stored' && textOf(event.from) !== textOf(event.to);
+    return { end: run.call.request, changed: (events.find(isReal) as { slot: ObjectSlot } | undefined)?.slot };
+  }
+}
+
+const TEXTS = new WeakMap<ObjectVersion, string>();
+
+function textOf(version: ObjectVersion | undefined): string {
+  if (version === undefined) return '';
+  const { object } = version;
+  const metadata = { ...object.metadata, resourceVersion: '' };
+  return TEXTS.getOrInsertComputed(version, () => withoutTimestamps(sortedJson({ ...object, metadata })));
+}
+
+function readEventOf(
+  request: Extract<ReconcilerRequest, { do: 'get' | 'list' }>,
+  answer: ReconcilerAnswer,
+  isBehind: boolean,
+): StepEvent {
+  const count = (answer as { versions?: unknown[] }).versions?.length;
+  const what = request.do === 'list' ? `${count} of the kind ${request.resource.kind}` : request.slot.title;
+  const where = request.isLive ? ' in the store' : isBehind ? ' in an old cache' : '';
+  return { type: 'said', text: `${answer instanceof Error ? 'finds no' : 'reads'} ${what}${where}` };
+}
+
+function tellEnd({ error, requeues }: ReconcileEnd): string {
+  const end = error === undefined ? 'returns' : `returns the error '${error}'`;
+  return requeues ? `${end}, and will be called again` : end;
+}

@@ -1,0 +1,76 @@
+/** A reconciler that gives each ConfigMap with the label `note` a Secret of its name. $HABIT adds a mistake, or something unusual. */
+import { hash, randomUUID } from 'node:crypto';
+import { createInterface } from 'node:readline';
+
+const HABIT = process.env.HABIT;
+const CONFIG_MAP = { apiVersion: 'v1', kind: 'ConfigMap' };
+const SECRET = { apiVersion: 'v1', kind: 'Secret' };
+const MAPS = '/api/v1/namespaces/default/configmaps';
+const SECRETS = '/api/v1/namespaces/default/secrets';
+const lines = createInterface(process.stdin)[Symbol.asyncIterator]();
+const remembered = new Set();
+
+async function exchange(message) {
+  if (message !== undefined) console.log(`kontiki ${JSON.stringify(message)}`);
+  return JSON.parse((await lines.next()).value ?? process.exit());
+}
+
+async function call(method, path, body) {
+  const answer = await exchange({ method, path, body });
+  if (answer.abort || (answer.code >= 400 && answer.code !== 404)) throw new Error(answer.body?.message);
+  return answer.code === 404 ? undefined : answer.body;
+}
+
+const annotate = (name, annotations) => call('PATCH', `${MAPS}/${name}`, { metadata: { annotations } });
+
+/** Each returns true to be called again after a while. */
+const BEFORE_SECRET = {
+  logs: () => console.log('{"method":"a line of a logger"}'),
+  stamps: ({ metadata }) => annotate(metadata.name, { seen: new Date().toISOString().replace(/\.\d+/, '') }),
+  polls: () => true,
+  events: () => call('POST', '/api/v1/namespaces/default/events', { message: randomUUID().length }),
+  async expires({ metadata }) {
+    if (Date.now() - Date.parse(metadata.creationTimestamp) > 1_800_000) await annotate(metadata.name, { old: 'yes' });
+    return true;
+  },
+  toggles: ({ metadata }) => annotate(metadata.name, { on: metadata.annotations?.on === 'yes' ? 'no' : 'yes' }),
+  finalizer: ({ metadata }) => call('PATCH', `${MAPS}/${metadata.name}`, { metadata: { finalizers: ['a.example/b'] } }),
+  fails: () => Promise.reject(new Error('no licence')),
+  'reads-logs': () => call('GET', '/api/v1/namespaces/default/pods/a/log'),
+  exits: () => process.exit(7),
+};
+
+async function reconcile({ name }) {
+  const map = await call('GET', `${MAPS}/${name}`);
+  if (map === undefined && HABIT === 'remembers-children' && remembered.has(name))
+    await call('DELETE', `${SECRETS}/${name}`);
+  if (map === undefined || HABIT === 'idle' || (HABIT === 'remembers-work' && remembered.has(name))) return false;
+  remembered.add(name);
+  const requeues = (await BEFORE_SECRET[HABIT]?.(map)) === true;
+  const secrets = (await call('GET', `${SECRETS}?labelSelector=note=${name}`)).items;
+  if (secrets.length === 0) await call('POST', SECRETS, await secretOf(map));
+  return requeues;
+}
+
+async function secretOf({ metadata: { name, uid } }) {
+  const isOwned = !['leaks', 'remembers-children'].includes(HABIT);
+  const ownerReferences = isOwned ? [{ ...CONFIG_MAP, name, uid, controller: true }] : undefined;
+  const naming = { 'generates-name': { generateName: `${name}-` }, 'random-name': { name: randomUUID() } }[HABIT];
+  const password = HABIT === 'password' ? hash('sha1', `${(await exchange({ random: true })).seed}`) : 'a';
+  return { metadata: { ...(naming ?? { name }), labels: { note: name }, ownerReferences }, stringData: { password } };
+}
+
+const wakeOf = ({ object }) => (HABIT === 'maps' ? [{ namespace: 'default', name: object.metadata.labels.note }] : []);
+
+await exchange();
+const isMapping = ['maps', 'maps-nothing'].includes(HABIT);
+let asked = await exchange({ for: CONFIG_MAP, [isMapping ? 'watches' : 'owns']: HABIT === 'deaf' ? [] : [SECRET] });
+for (;;) {
+  const done = asked.event
+    ? { wake: wakeOf(asked.event) }
+    : await reconcile(asked.reconcile).then(
+        (requeue) => ({ requeue }),
+        (error) => ({ error: error.message }),
+      );
+  asked = await exchange({ done });
+}

@@ -1,0 +1,131 @@
+/** A user's reconciler in the exhaustive search, as a real process. go.long.test.ts has controller-runtime. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import test from 'ava';
+import { fileWith, invariantsWith, lab, removeFolder } from '#test/lab/story/play.ts';
+import { PROJECT } from '#test/support/lab.ts';
+import { needs } from '#test/support/needs.ts';
+import { onPath } from '#test/support/on-path.ts';
+
+test.after.always(removeFolder);
+
+const NOTE = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'a' } };
+const CREATE_AND_DELETE = [{ apply: NOTE }, { delete: 'ConfigMap/a' }];
+const LOSE_SECRET = { setup: [NOTE], story: [{ delete: 'Secret/a' }] };
+
+const fileOf = (habit: string, fields: object = {}): string =>
+  fileWith({
+    controller: { reconcile: [process.execPath, join(import.meta.dirname, 'notes.mjs')], env: { HABIT: habit } },
+    story: CREATE_AND_DELETE,
+    faults: [],
+    ...fields,
+  });
+
+const ONLY_CREATE = { story: [{ apply: NOTE }] };
+const SOUND: [title: string, habit: string, fields?: object][] = [
+  ['writes a log to its standard output', 'logs'],
+  ['writes the present time in each reconcile', 'stamps'],
+  ['asks to be called again forever', 'polls'],
+  ['records Events', 'events'],
+  ['draws a password from a seed', 'password'],
+  ['maps changes to its objects itself', 'maps', LOSE_SECRET],
+  [
+    'acts when half an hour has passed',
+    'expires',
+    { story: [{ apply: NOTE }, { wait: 'ConfigMap/a', until: { metadata: { annotations: { old: 'yes' } } } }] },
+  ],
+];
+
+for (const [title, habit, fields] of SOUND)
+  test.serial(`a reconciler that ${title} passes`, async (t) => {
+    const { code, text } = await lab('run', fileOf(habit, fields), '--seconds', '10');
+    t.regex(text, /^✔ .* all [\d,]+ states/);
+    t.is(code, 0);
+  });
+
+test.serial('a sound reconciler passes under each fault, and the verdict says what it wrote', async (t) => {
+  const faults = ['kill', 'lost-answer', 'stale-state', 'missed-state', 'leader-change', 'second-instance'];
+  const { text } = await lab('run', fileOf('', { faults }));
+  t.regex(text, /^✔ .*one of the faults kill, [^]*it wrote: Secret\n[^]*leaks \(\d+ states\)/);
+});
+
+for (const [title, habit, code, printed, fields] of [
+  ['never stops writing', 'toggles', 1, /^✘ .*converges: /, ONLY_CREATE],
+  ['fails forever', 'fails', 1, /^✘ .*converges: the reconcile of ConfigMap\/a fails forever: no licence/, ONLY_CREATE],
+  ['never removes its finalizer', 'finalizer', 1, /^✘ .*finalizers: ConfigMap\/a is never removed/],
+  ['leaves its Secret behind', 'leaks', 1, /^✘ .*leaks: Secret\/a has outlived the ConfigMap\/a/],
+  [
+    'does not watch its Secrets',
+    'deaf',
+    1,
+    /^✘ .*wakeUps: a reconcile of ConfigMap\/a would change Secret\/a/,
+    LOSE_SECRET,
+  ],
+  ['maps a change to no object', 'maps-nothing', 1, /^✘ .*wakeUps: /, LOSE_SECRET],
+  [
+    'generates names from an old cache',
+    'generates-name',
+    1,
+    /^✘ .*sameEnd: there are 2 of Secret\/a-\*/,
+    { story: [{ apply: NOTE }, { patch: 'ConfigMap/a', with: { data: { b: 'c' } } }] },
+  ],
+  ['skips what it remembers', 'remembers-work', 3, /^\? .*keeps state/],
+  ['deletes only what it remembers', 'remembers-children', 3, /^\? .*keeps state.* is its end in a new process/],
+  ['draws random names', 'random-name', 3, /^\? .*depends on chance.*has another body\.metadata\.name/],
+  ['reads the logs of Pods', 'reads-logs', 3, /^\? .*the search lacks the subresource log/],
+  ['exits', 'exits', 3, /^\? .*exited with code 7/],
+  ['writes nothing', 'idle', 3, /^\? .*never wrote anything/],
+] as const)
+  test.serial(`a reconciler that ${title} gets the exit code ${code}`, async (t) => {
+    const result = await lab('run', fileOf(habit, fields));
+    t.regex(result.text, printed);
+    t.is(result.code, code);
+  });
+
+test.serial('a program that is no reconciler is a mistake, with its output', async (t) => {
+  const controller = { reconcile: [process.execPath, '-e', 'console.error("no such flag")'] };
+  const { code, text } = await lab('run', fileOf('', { controller }));
+  t.regex(text, /did not say what it watches[^]*no such flag/);
+  t.is(code, 2);
+});
+
+test.serial("the file's ignore, accept, invariants, expect and bounds act in the search", async (t) => {
+  const twice = { story: [{ apply: NOTE }], faults: ['second-instance'] };
+  const textOf = async (habit: string, fields: object) => (await lab('run', fileOf(habit, fields))).text;
+  t.regex(await textOf('generates-name', { ...twice, ignore: [{ object: 'Secret/*' }] }), /^✔/);
+  t.regex(await textOf('generates-name', { ...twice, accept: ['sameEnd of count *'] }), /^✔ .*no other check/);
+  t.regex(await textOf('', { ...twice, expect: ['second-instance'] }), /^✘ .*expected a finding with second-instance/);
+  t.regex(await textOf('', { exhaustive: { lag: 0 }, faults: ['missed-state'] }), /^\? .*no missed-state could happen/);
+  const invariants = invariantsWith("none: ({ objects }) => objects.every(({ kind }) => kind !== 'Secret')");
+  t.regex(await textOf('', { invariants }), /^✘ .*none: /);
+});
+
+test.serial('a stored finding of a reconciler is replayed, and is gone with its mistake', async (t) => {
+  const stored = readFileSync(join(PROJECT, 'test/fixtures/reconciler-case-1.json'), 'utf8');
+  const replay = (habit: string) =>
+    lab(
+      'replay',
+      fileWith(
+        stored
+          .replace('"leaks"', `"${habit}"`)
+          .replace('FOLDER', import.meta.dirname)
+          .replace('NODE', process.execPath),
+        'json',
+      ),
+    );
+  t.regex((await replay('leaks')).text, /^✘ .*leaks: Secret\/a/);
+  t.notRegex((await replay('none')).text, /^✘/);
+});
+
+needs('python3', onPath('python3') !== undefined, { serial: true })(
+  'the example in Python passes above the real controllers, and its mistake is found',
+  async (t) => {
+    t.timeout(600_000);
+    const { code, text } = await lab(
+      'run',
+      join(PROJECT, 'cluster-config/experiments/reconcilers/python/experiment.yaml'),
+    );
+    t.regex(text, /^✔ python, correct: .* all [\d,]+ states[^]*^✔ python, status-first: a finding as expected/m);
+    t.is(code, 0);
+  },
+);
