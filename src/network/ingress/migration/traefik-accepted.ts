@@ -72,8 +72,14 @@ const MIDDLEWARES = new Map(
   }),
 );
 
+/** Traefik rewrites such a name in some references and not in others, and drops a router whose reference it cannot find. */
+const doubtsOfName = (object: ExportedObject): OldBehavior[] =>
+  /\.|--/.test(`${object.metadata?.namespace}-${object.metadata?.name}`)
+    ? [doubtAbout(`the name of ${exportedTitleOf(object)}`)]
+    : [];
+
 export function doubtsOfMiddleware(middleware: ExportedObject, cluster: ClusterExport): OldBehavior[] {
-  return Object.entries(recordOf(middleware.spec)).flatMap(([name, fields]) => {
+  const ofFields = Object.entries(recordOf(middleware.spec)).flatMap(([name, fields]) => {
     const owner = `${exportedTitleOf(middleware)} (${name})`;
     const type = MIDDLEWARES.get(name);
     if (type === undefined) return doubtAbout(owner);
@@ -82,6 +88,7 @@ export function doubtsOfMiddleware(middleware: ExportedObject, cluster: ClusterE
       return doubtAbout(`the users in Secret ${key}`);
     return doubtsOfFields(owner, fields, ...type);
   });
+  return [...doubtsOfName(middleware), ...ofFields];
 }
 
 function hasAcceptedUsers({ type, data = {} }: Partial<Secret> = {}): boolean {
@@ -108,8 +115,10 @@ const TLS_OPTION: AcceptedFields = {
   clientAuth: recordWith({ secretNames: listOf(isName), clientAuthType: textMatching(/^RequireAndVerifyClientCert$/) }),
 };
 
-export const doubtsOfTlsOption = (option: ExportedObject): OldBehavior[] =>
-  doubtsOfFields(exportedTitleOf(option), option.spec ?? {}, TLS_OPTION);
+export const doubtsOfTlsOption = (option: ExportedObject): OldBehavior[] => [
+  ...doubtsOfName(option),
+  ...doubtsOfFields(exportedTitleOf(option), option.spec ?? {}, TLS_OPTION),
+];
 
 const SERVICE: AcceptedFields = {
   ...all(isName, 'name', 'namespace'),

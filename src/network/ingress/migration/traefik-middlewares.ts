@@ -6,6 +6,7 @@
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { REDIRECT_CODE_ANNOTATION, STRICT_TRANSPORT_ANNOTATION, STRIP_PREFIX_ANNOTATION } from '../own-annotations.ts';
 import { parseServiceDnsName } from '../pools.ts';
+import { doubtAbout } from './doubts.ts';
 import { type ClusterExport, exportedTitleOf, otherFieldsOf, recordOf, recordsOf, textOf, textsOf } from './export.ts';
 import { annotationsOf, type OldBehavior, type ProtectionKind } from './old-routes.ts';
 import { doubtsOfMiddleware, doubtsOfTlsOption } from './traefik-accepted.ts';
@@ -313,7 +314,7 @@ export function behaviorsOfTlsOption(
   cluster: ClusterExport,
 ): OldBehavior[] {
   const all = cluster.ofKind('TLSOption');
-  const isDefault = reference === undefined || /^default(?:@|$)/.test(reference);
+  const isDefault = reference === undefined || reference === 'default';
   const [found, second] = isDefault
     ? all.filter(({ metadata }) => metadata?.name === 'default')
     : objectsNamed(reference, 'TLSOption', all);
@@ -324,6 +325,8 @@ export function behaviorsOfTlsOption(
   const { clientAuth, minVersion = 'VersionTLS12', ...rest } = recordOf(found.spec);
   const tuned = [...(minVersion === 'VersionTLS12' ? [] : ['minVersion']), ...Object.keys(rest)];
   const behaviors = doubtsOfTlsOption(found);
+  // Traefik knows that one by its bare name alone.
+  if (!isDefault && found.metadata?.name === 'default') behaviors.push(doubtAbout(`the name ${reference}`));
   if (tuned.length > 0)
     behaviors.push({ loss: `TLS has the proxy's own versions and ciphers: ${tuned.join(', ')} of ${title} is lost` });
   if (clientAuth === undefined) return behaviors;

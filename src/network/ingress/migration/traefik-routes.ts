@@ -473,10 +473,7 @@ export function routesOfIngressRoute(site: ExportedObject, around: TraefikSurrou
       entryPoints: textsOf(spec['entryPoints']),
       middlewares: links.map((link) => referenceOfLink(link, namespace)),
       hasTls: spec['tls'] !== undefined && spec['tls'] !== null,
-      tlsOptions:
-        tls['options'] === undefined
-          ? undefined
-          : referenceOfLink(tls['options'], namespace).replace(/^.*-default@.*/, 'default'),
+      tlsOptions: tls['options'] === undefined ? undefined : referenceOfLink(tls['options'], namespace),
       certificateResolver: textOf(tls['certResolver']),
     };
     const match = textOf(route['match']) ?? '';

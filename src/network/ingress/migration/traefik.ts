@@ -75,9 +75,15 @@ const CRD = '@kubernetescrd';
 /** The most middlewares that are read for one name, through chains. */
 const CHAINED_MAX = 64;
 
-/** Traefik joins namespace and name with a hyphen, so several objects may fit. */
+/**
+ * Traefik joins namespace and name with a hyphen, so several objects may fit. In some places it also replaces dots and
+ * repeated hyphens with one hyphen.
+ */
 export const objectsNamed = (reference: string, kind: string, objects: readonly TraefikObject[]): TraefikObject[] =>
-  objects.filter((one) => one.kind === kind && `${one.metadata?.namespace}-${one.metadata?.name}${CRD}` === reference);
+  objects.filter((one) => {
+    const id = `${one.metadata?.namespace}-${one.metadata?.name}${CRD}`;
+    return one.kind === kind && [id, id.replace(/[.-]+/g, '-')].includes(reference);
+  });
 
 /** Removes the provider, and the namespace or at least its first word, since those say nothing about the object. */
 function ownNameOf(reference: string, namespace: string): string {

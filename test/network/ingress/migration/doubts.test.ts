@@ -56,6 +56,18 @@ const DOUBTFUL: Record<string, KubeObject[]> = {
   'a redirect without a scheme': withMiddleware({ redirectScheme: { permanent: true } }),
   "OpenSSL's name of a cipher": withTlsOption({ cipherSuites: ['ECDHE-RSA-AES128-GCM-SHA256'] }),
   'a bad value of a harmless annotation': [setupIngress({ [`${ROUTER}observability.metrics`]: 'no' })],
+  'a dot in the name of its Middleware': [
+    traefikObject('Middleware', 'web/m.v1', { compress: {} }),
+    setupIngress({ [`${ROUTER}middlewares`]: 'web-m.v1@kubernetescrd' }),
+  ],
+  'such a name as Traefik rewrites it': [
+    traefikObject('Middleware', 'web/m--v1', { compress: {} }),
+    setupIngress({ [`${ROUTER}middlewares`]: 'web-m-v1@kubernetescrd' }),
+  ],
+  'the default TLS option by its namespace': [
+    traefikObject('TLSOption', 'web/default', {}),
+    route('setup', {}, { tls: { options: { name: 'default' } } }),
+  ],
   'nodePortLB on its Service': [
     Object.assign(serviceOf('web/app'), {
       metadata: {
@@ -72,6 +84,10 @@ for (const [title, objects] of Object.entries(DOUBTFUL))
     t.is(fateOf([...TRAEFIK, ...LOGIN, ...objects]), 'closed, unknown');
     t.is(fateOf([...TRAEFIK, ...objects]), 'open');
   });
+
+for (const name of ['tls-default', 'default@file'])
+  test(`a hole is closed if it names the missing TLS option ${name}`, (t) =>
+    t.is(fateOf([...TRAEFIK, ...LOGIN, route('setup', {}, { tls: { options: { name } } })]), 'closed, unknown'));
 
 const SURE: Record<string, KubeObject[]> = {
   'nothing else': [route('setup')],
