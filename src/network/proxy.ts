@@ -20,6 +20,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Dataplane, RemotePodDialer } from '#src/base/ports/dataplane.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 import { runInTimeSlices, TimeSlicer } from '#src/base/slices.ts';
 import { createServerCache, type NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
@@ -35,6 +36,7 @@ import {
 } from './node-facts.ts';
 import { podRoutes } from './routes.ts';
 import { createRemotePodServicePortsBuilder, createServiceRulesBuilder, serviceHealthChecks } from './service-rules.ts';
+import { SITE_PORT_WANTED, withoutPortsOfSites } from './site-address/reserved-ports.ts';
 
 const NOT_OWNED: ExpiringProblemKind = {
   part: 'service-rules',
@@ -301,7 +303,9 @@ function createServiceRules(
       const all = copies.slices.list();
       const host = nodesOnSameHost(copies.nodes.list(), nodeName);
       const pauses = new TimeSlicer(clock, SERVICES_PER_SLICE);
-      const wanted = await runInTimeSlices(rulesFor.steps(copies.services.list(), all, host), pauses);
+      const asked = await runInTimeSlices(rulesFor.steps(copies.services.list(), all, host), pauses);
+      const { allowed: wanted, refused } = withoutPortsOfSites(asked, copies.nodes.list());
+      reportOrClearProblem(log.problems, SITE_PORT_WANTED, refused);
       const ofPods = isCarried ? await runInTimeSlices(podPorts.steps(all, host), pauses) : [];
       if (!dataplane.owns()) return;
       await dataplane

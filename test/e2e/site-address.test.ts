@@ -291,7 +291,7 @@ test("the sites' address leaves a server whose own firewall closes it, and no si
   };
   await answers('shop', address);
   const first = await holder();
-  await until('the claims', new RegExp(`"${first.name}":true`), async () => {
+  await until('the claims', new RegExp(`"${first.name}":\\[\\]`), async () => {
     const annotations = 'jsonpath={.items[*].metadata.annotations.kontiki/site-address}';
     return (await machines.kubectl('get', 'nodes', '-o', annotations)).stdout;
   });

@@ -23,8 +23,15 @@ const NODE_EFFECTS = new Set([
 ]);
 /** These alerts only repeat a diagnosis, without its cause and the delay, and they go on after its Pod is deleted. */
 const REPEATING_ALERTS = ['NodeIsNotReady', 'NodeHasProblem', 'ContainerCrashLoops'];
-/** The parts whose failure can close an address to visitors, while visits still work. */
-const ENTRANCE_PARTS = new Set(['site-address', 'ingress-proxy', 'load-balancers', 'firewall']);
+/** The parts whose failure can keep visitors from a site, while visits through other nodes, or the last ones, still work. */
+const ENTRANCE_PARTS = new Set([
+  'site-address',
+  'ingress-proxy',
+  'load-balancers',
+  'firewall',
+  'pod-routes',
+  'service-rules',
+]);
 const FROM_REPORTS = /^(?:Answers\d+|RedirectLoop|NotListening|VolumeFull)$/;
 /** Their names mean nothing to a reader, and change with each rollout. */
 const UNNAMED_KINDS = ['Pod', 'ReplicaSet', 'Job'];

@@ -18,7 +18,7 @@ import { ageMsOf, failure, START_MS, warning, worstFindingOf } from './problem.t
 import { type ExplainedObject, type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
 import { endpointNamesOf, explainRouteAnswers, isRuleInFocus } from './route-answers.ts';
 import { explainServedCertificates } from './served-certificates.ts';
-import { soleHolderOf, withSiteAddresses } from './site-addresses.ts';
+import { schemesOfIngress, soleHolderOf, withSiteAddresses } from './site-addresses.ts';
 import { ownText, words } from './wording.ts';
 
 export async function explainIngress(
@@ -49,7 +49,9 @@ export async function explainIngress(
   const unserved = routes
     .filter((route) => isUnserved(route, table))
     .map(({ host, path }) => ({ host, path: path.value }));
-  const entrances = own.slice(0, 1).map(({ handling }) => handling.entrance ?? {});
+  const entrances = own
+    .slice(0, 1)
+    .map(({ handling }) => ({ ...handling.entrance, schemes: schemesOfIngress(ingress) }));
   const site = {
     kind: 'Ingress',
     object: ingress,

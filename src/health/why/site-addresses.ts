@@ -3,6 +3,7 @@ import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { ALL_ADDRESSES_ENTRANCE, ingressStatusAddresses, siteAddressesFor } from '#src/network/ingress/announce.ts';
+import { isCertificateNameFor } from './certificates.ts';
 import { siteAddressPortName } from '#src/network/ingress/class/site-entrance.ts';
 import { serviceOfGateway } from '#src/network/ingress/gateway/addresses.ts';
 import { sharedGatewayRanges } from '#src/network/ingress/gateway/entrance.ts';
@@ -16,10 +17,12 @@ import {
 } from '#src/network/ingress/gateway/objects.ts';
 import type { IngressEntrance } from '#src/network/ingress/route.ts';
 import {
-  CLOSED_ADDRESS_REMEDY,
+  closedPortsRemedy,
+  describePorts,
+  describeUnknownPorts,
   serversBySiteAddress,
+  SITE_PORTS,
   siteAddressHolder,
-  type SiteAddressStanding,
   siteAddressStanding,
 } from '#src/network/site-address/claims.ts';
 import { deadNodeAddressesOf } from '#src/network/site-address/losses.ts';
@@ -29,12 +32,15 @@ import { failure } from './problem.ts';
 import { type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
 import { words } from './wording.ts';
 
-/** `listeners` are those of a Gateway that the site uses. */
-type SiteEntrance = IngressEntrance & { listeners?: readonly GatewayListener[] };
+/** `listeners` are those of a Gateway that the site uses, and `schemes` those in which an Ingress serves its hosts. */
+type SiteEntrance = IngressEntrance & {
+  listeners?: readonly GatewayListener[];
+  schemes?: readonly ('http' | 'https')[];
+};
 
 /**
- * Corrects the diagnosis of a site that answers at `entrances`. It is down if no server holds the sites' address, if that
- * has been closed, or if the holder lacks one of the site's ports there. The dead address of a single machine is only noted, since a
+ * Corrects the diagnosis of a site that answers at `entrances`. It is down if no server holds the sites' address, or if one
+ * of the site's ports there has been closed, or the holder lacks it. The dead address of a single machine is only noted, since a
  * balancer or DNS may no longer send anybody there.
  */
 export async function withSiteAddresses(
@@ -43,13 +49,13 @@ export async function withSiteAddresses(
   system: ExplainerObjectReader,
 ): Promise<ObjectDiagnosis> {
   const nodes = await listNodes(system);
-  const { moving, unheld, closed, lacking, neverReached, deadAddresses } = judgeAddresses(nodes, entrances);
-  const down = unheld ?? closed ?? lacking?.place;
+  const { moving, unheld, closed, lacking, unknown, deadAddresses } = judgeAddresses(nodes, entrances);
+  const down = unheld ?? closed?.place ?? lacking?.place;
   const outage = { seen: `may get no answer at ${down}`, downtimeMs: 0, seenBy: 'objects' } as const;
   const rules = found.site?.rules.map((rule) => ({
     ...rule,
     ...(moving[0] !== undefined && { siteAddress: moving[0] }),
-    ...(neverReached !== undefined && { isSiteAddressUnconfirmed: true as const }),
+    ...(unknown.length > 0 && { isSiteAddressUnconfirmed: true as const }),
     ...(deadAddresses.length > 0 && { deadAddresses }),
     ...(rule.visit && deadAddresses.length > 0 && { visit: { ...rule.visit, deadAddresses } }),
     ...(down !== undefined && { standing: 'down' as const, outage }),
@@ -64,13 +70,13 @@ export async function withSiteAddresses(
       problem: failure('AddressNotHeld', words`no server holds its address ${unheld}`, { isAgeUnknown: true }),
     };
   if (closed !== undefined) {
-    const holder = siteAddressHolder(serversBySiteAddress(nodes).get(closed) ?? [])?.name ?? '';
-    const cause = words`the other servers can no longer connect to its address ${closed} on ${holder}`;
+    const { place, holder = '', lost } = closed;
+    const cause = words`the other servers can no longer connect to ${describePorts(lost)} of its address on ${holder}`;
     return {
       ...site,
-      state: `not served at ${closed}`,
+      state: `not served at ${place}`,
       waitsFor: "a connection to the sites' address",
-      remedy: `${holder} holds it: ${CLOSED_ADDRESS_REMEDY}`,
+      remedy: `${holder} holds it: ${closedPortsRemedy(lost)}`,
       problem: failure('AddressClosed', cause, { isAgeUnknown: true }),
     };
   }
@@ -88,9 +94,7 @@ export async function withSiteAddresses(
   if (found.problem !== undefined) return { ...found, ...site };
   const notes = [
     ...(deadAddresses.length > 0 ? [`the machine of ${deadAddresses.join(', ')} does not answer`] : []),
-    ...(neverReached === undefined
-      ? []
-      : [`no other server has ever connected to ${neverReached}, so it is unknown whether visitors can`]),
+    ...unknown,
   ];
   return { ...found, ...site, state: [found.state, ...notes].join('; ') };
 }
@@ -122,16 +126,38 @@ function lackingPortsOf(nodes: readonly Node[], entrance: SiteEntrance) {
 const listNodes = async (system: ExplainerObjectReader): Promise<readonly Node[]> =>
   (await unlessForbidden(system.list<Node>('nodes', ''))) ?? [];
 
+function tcpPortsOf({
+  listeners,
+  schemes = ['http', 'https'],
+  ports = { http: 80, https: 443 },
+}: SiteEntrance): number[] {
+  const all = listeners?.flatMap(({ port, protocol }) => (protocol === 'UDP' ? [] : port));
+  return [...new Set(all ?? schemes.map((scheme) => ports[scheme]))];
+}
+
 function judgeAddresses(nodes: readonly Node[], entrances: readonly SiteEntrance[]) {
-  const moving = entrances.flatMap((entrance) => siteAddressesFor(nodes, entrance));
-  const addressThatIs = (standing: SiteAddressStanding): string | undefined =>
-    moving.find((ip) => siteAddressStanding(serversBySiteAddress(nodes).get(ip) ?? []) === standing);
-  const unheld = addressThatIs('unheld');
-  const closed = addressThatIs('closed');
+  const standings = entrances.flatMap((entrance) =>
+    siteAddressesFor(nodes, entrance).map((ip) => {
+      const servers = serversBySiteAddress(nodes).get(ip) ?? [];
+      const standing = siteAddressStanding(servers, tcpPortsOf(entrance));
+      const isWhole = siteAddressStanding(servers).lost.length === SITE_PORTS.length;
+      return { ...standing, ip, place: isWhole ? ip : `${ip}:${standing.lost[0]}` };
+    }),
+  );
+  const unheld = standings.find(({ holder }) => holder === undefined)?.ip;
+  const closed = standings.find(({ lost }) => lost.length > 0);
+  const doubts = standings.flatMap(({ ip, unknown }) => (unknown.length > 0 ? describeUnknownPorts(ip, unknown) : []));
   const ofNodes = entrances.map((entrance) => deadNodeAddressesOf(nodes, entrance));
   const [lacking] = entrances.flatMap((entrance) => lackingPortsOf(nodes, entrance));
-  const deadAddresses = [...new Set([unheld ?? [], closed ?? [], lacking?.place ?? [], ...ofNodes].flat())];
-  return { moving, unheld, closed, lacking, neverReached: addressThatIs('neverReached'), deadAddresses };
+  const deadAddresses = [...new Set([unheld ?? [], closed?.place ?? [], lacking?.place ?? [], ...ofNodes].flat())];
+  return {
+    moving: standings.map(({ ip }) => ip),
+    unheld,
+    closed,
+    lacking,
+    unknown: [...new Set(doubts)],
+    deadAddresses,
+  };
 }
 
 /** For views that do not explain a site. Its entrance is looked up only while some address of the cluster is dead. */
@@ -150,7 +176,15 @@ export async function deadAddressesOfSite(
   const classes = await system.list<IngressClass>('ingressclasses', '');
   const { table } = await buildTableForIngress(object as Ingress, classes, { look: system, system });
   const route = table.routes.find(({ from }) => from.namespace === namespace && from.name === name);
-  return judgeAddresses(nodes, [route?.handling.entrance ?? {}]).deadAddresses;
+  return judgeAddresses(nodes, [{ ...route?.handling.entrance, schemes: schemesOfIngress(object as Ingress) }])
+    .deadAddresses;
+}
+
+/** A host with TLS needs only HTTPS, since a team may close port 80 on purpose. */
+export function schemesOfIngress({ spec }: Ingress): ('http' | 'https')[] {
+  const isTls = (host = ''): boolean =>
+    (spec?.tls ?? []).some(({ hosts }) => hosts?.some((one) => isCertificateNameFor(one, host)) ?? true);
+  return (spec?.rules ?? [{}]).map(({ host }) => (isTls(host) ? 'https' : 'http'));
 }
 
 /** Returns nothing for a Gateway with an address of the pool, which belongs to no machine. */

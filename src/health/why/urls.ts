@@ -17,6 +17,7 @@ import { answersAtSiteAddress } from '#src/network/ingress/class/site-entrance.t
 import { isIpInRange } from '#src/network/ingress/announce.ts';
 import type { IngressEntrance, IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
 import type { IngressEntryPoint } from '#src/network/ingress/entry-points.ts';
+import { describeUnknownPorts } from '#src/network/site-address/claims.ts';
 import { type CertificateSummary, explainCertificate } from './certificates.ts';
 import { explainRouteHandling } from './handling.ts';
 
@@ -78,12 +79,13 @@ export function explainUrlRouting(url: URL, facts: UrlExplanationInputs): UrlRou
     const limit = `its class is private, and does not answer at the sites' address ${siteAddress.ip}`;
     if (match.ways.every((way) => way.siteAddress)) return ends(false, `404: ${limit}`);
     steps.push(limit);
-  } else if (siteAddress?.standing === 'unheld')
-    return ends(false, `no server holds the sites' address ${siteAddress.ip}`);
-  else if (siteAddress?.standing === 'closed')
-    return ends(false, `the other servers can no longer connect to the sites' address ${siteAddress.ip}`);
-  else if (siteAddress?.standing === 'neverReached')
-    steps.push(`no other server has ever connected to ${siteAddress.ip}, so it is unknown whether visitors can`);
+  } else if (siteAddress !== undefined) {
+    const { ip, standing } = siteAddress;
+    if (standing.holder === undefined) return ends(false, `no server holds the sites' address ${ip}`);
+    if (standing.lost.length > 0)
+      return ends(false, `the other servers can no longer connect to the sites' address ${ip}:${standing.lost[0]}`);
+    if (standing.unknown.length > 0) steps.push(describeUnknownPorts(ip, standing.unknown));
+  }
 
   const { at, lackingOn } = match.ways.find((way) => way.lackingOn !== undefined) ?? {};
   if (at !== undefined && answersAtSiteAddress(route.handling.entrance ?? {}, at.replace(/:\d+$/, '')))

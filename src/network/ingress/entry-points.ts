@@ -145,7 +145,6 @@ export function listIngressEntryPoints(
   };
   const moving = [...serversBySiteAddress(nodes)].flatMap(([ip, servers]) => {
     const holder = siteAddressHolder(servers);
-    const siteAddress = { ip, standing: siteAddressStanding(servers) };
     const open = (holder ? [holder] : servers).flatMap(waysAt);
     // The holder does not list a port that it lacks, but that is still where visitors are sent.
     const lacking = [...listenersByPort.values()]
@@ -153,7 +152,7 @@ export function listIngressEntryPoints(
       .filter(({ lackingOn }) => lackingOn !== undefined);
     return [...lacking, ...open.filter(({ at }) => !lacking.some((one) => one.at === at))].map((way) => ({
       ...way,
-      siteAddress,
+      siteAddress: { ip, standing: siteAddressStanding(servers, [way.port]) },
     }));
   });
   return [...moving, ...places.flatMap(waysAt), ...own];

@@ -23,8 +23,14 @@ export const SITE_ADDRESS_OBSTACLES = {
   stopping: 'its node is stopping',
 } as const;
 
-export const CLOSED_ADDRESS_REMEDY =
-  "open ports 80 and 443 in that machine's firewall and in those before it, for the other servers too";
+/** Visitors know no other ports, so a proxy that had to choose high ones cannot serve the address. */
+export const SITE_PORTS: readonly number[] = [80, 443];
+
+export const describePorts = (ports: readonly number[]): string =>
+  `port${ports.length > 1 ? 's' : ''} ${ports.join(' and ')}`;
+
+export const closedPortsRemedy = (ports: readonly number[]): string =>
+  `open ${describePorts(ports)} in that machine's firewall and in those before it, for the other servers too`;
 
 export type SiteAddressObstacle = keyof typeof SITE_ADDRESS_OBSTACLES;
 
@@ -38,13 +44,13 @@ export interface SiteAddressClaim {
   epoch: number;
   /** Whether any server has held the address. Until then sites do not publish it, since external-dns would follow a typing error. */
   wasHeld: boolean;
-  /** For each other server, whether this one could connect to the address when that server last held it. */
-  probes: Record<string, boolean>;
+  /** For each other server, the `SITE_PORTS` to which this one could not connect when that server last held the address. */
+  probes: Record<string, number[]>;
   /**
-   * Whether any server has ever connected to it. Until then a failed probe does not show that visitors fail: some providers
-   * do not route a floating IP between their own machines.
+   * The ports to which any server has ever connected. At another one, a failed probe does not show that visitors fail: some
+   * providers do not route a floating IP between their own machines.
    */
-  wasReached: boolean;
+  reached: number[];
   /** The ports that sites need at the address and that its proxy failed to open, as `siteAddressPortName` writes them. Never empty. */
   lacking?: readonly string[];
 }
@@ -63,16 +69,18 @@ export function parseLackingPorts(value: unknown): Pick<SiteAddressClaim, 'lacki
 export interface SiteAddressServer extends SiteAddressClaim {
   name: string;
   node: Node;
-  /** What the other servers found when this one last held the address. It is `closed` only if none of them could connect. */
-  reach: 'open' | 'closed' | 'unknown';
+  /** The ports to which none of the other servers could connect when this one last held the address. */
+  closed: number[];
 }
+
+const sitePortsIn = (list: unknown): number[] => SITE_PORTS.filter((port) => [list].flat().includes(port));
 
 /** An agent may write any annotation on its own Node, so only those of servers count. */
 export function siteAddressClaimOf(node: Node): SiteAddressClaim | undefined {
   const text = node.metadata.annotations?.[SITE_ADDRESS_ANNOTATION];
   if (text === undefined || !isServerNode(node)) return undefined;
   try {
-    const { ip, state, epoch, wasHeld, probes, wasReached, lacking } = JSON.parse(text) as SiteAddressClaim;
+    const { ip, state, epoch, wasHeld, probes, reached, lacking } = JSON.parse(text) as SiteAddressClaim;
     const isState = isAble({ state }) || Object.hasOwn(SITE_ADDRESS_OBSTACLES, state);
     if (!isState || !isIpv4(ip) || !Number.isSafeInteger(epoch)) return undefined;
     return {
@@ -80,8 +88,10 @@ export function siteAddressClaimOf(node: Node): SiteAddressClaim | undefined {
       state,
       epoch,
       wasHeld,
-      probes: isRecord(probes) ? probes : {},
-      wasReached: wasReached === true,
+      probes: Object.fromEntries(
+        Object.entries(isRecord(probes) ? probes : {}).map(([name, ports]) => [name, sitePortsIn(ports)]),
+      ),
+      reached: sitePortsIn(reached),
       ...parseLackingPorts(lacking),
     };
   } catch {
@@ -98,9 +108,9 @@ export function serversBySiteAddress(nodes: readonly Node[]): Map<string, SiteAd
   const servers = claims.map((server): SiteAddressServer => {
     // A silent server can no longer correct what it has found.
     const results = claims
-      .filter(({ ip, node }) => ip === server.ip && !isNodeSilent(node))
-      .map(({ probes }) => probes[server.name]);
-    return { ...server, reach: results.includes(true) ? 'open' : results.includes(false) ? 'closed' : 'unknown' };
+      .filter(({ ip, node, probes }) => ip === server.ip && !isNodeSilent(node) && Object.hasOwn(probes, server.name))
+      .map(({ probes }) => probes[server.name]!);
+    return { ...server, closed: (results[0] ?? []).filter((port) => results.every((ports) => ports.includes(port))) };
   });
   return Map.groupBy(
     servers.toSorted((a, b) => (a.name < b.name ? -1 : 1)),
@@ -131,39 +141,57 @@ export function siteAddressHolder(servers: readonly SiteAddressServer[]): SiteAd
   return claimant?.state === 'holding' ? claimant : undefined;
 }
 
-/**
- * What a visitor can expect at the address.
- * - `closed`: the other servers once connected to it, and now cannot.
- * - `neverReached`: they never could, on any holder. That may be a firewall, or only the way between the servers.
- * - `held`: they can, or there is no result, as with a single server.
- */
-export type SiteAddressStanding = 'unheld' | 'closed' | 'neverReached' | 'held';
+/** Returns the closed ports of `server` that were once open, on any holder. */
+export const lostPortsOf = (server: SiteAddressServer, servers: readonly SiteAddressServer[]): number[] =>
+  server.closed.filter((port) => servers.some(({ reached }) => reached.includes(port)));
 
-export function siteAddressStanding(servers: readonly SiteAddressServer[]): SiteAddressStanding {
+/** What a visitor can expect at the address. If both lists are empty, the probes pass or have no result, as with a single server. */
+export interface SiteAddressStanding {
+  holder: string | undefined;
+  /** The ports to which the other servers once connected, and now cannot. */
+  lost: number[];
+  /** Those to which they never have, while a probe fails. That may be a firewall, or only the way between the servers. */
+  unknown: number[];
+}
+
+/** Judges the `ports` of one site. Only `SITE_PORTS` are probed, since a connection to another port may reach a database. */
+export function siteAddressStanding(servers: readonly SiteAddressServer[], ports = SITE_PORTS): SiteAddressStanding {
   const holder = siteAddressHolder(servers);
-  if (holder === undefined) return 'unheld';
-  if (holder.reach !== 'closed') return 'held';
-  return servers.some(({ wasReached }) => wasReached) ? 'closed' : 'neverReached';
+  if (holder === undefined || holder.closed.length === 0) return { holder: holder?.name, lost: [], unknown: [] };
+  const lost = lostPortsOf(holder, servers).filter((port) => ports.includes(port));
+  const unknown = ports.filter(
+    (port) => !lost.includes(port) && (holder.closed.includes(port) || !SITE_PORTS.includes(port)),
+  );
+  return { holder: holder.name, lost, unknown };
+}
+
+export const describeUnknownPorts = (ip: string, ports: readonly number[]): string =>
+  `no other server has ever connected to ${ip} at ${describePorts(ports)}, so it is unknown whether visitors can`;
+
+const isHealthy = ({ node }: SiteAddressServer): boolean =>
+  isNodeReadyAndReachable(node) && !isNodeUnfitForTraffic(node);
+
+/** A broken path between two machines blocks neither as a whole, but the holder must reach the Pods of all. */
+export const isFitForSiteAddress = (server: SiteAddressServer): boolean =>
+  isHealthy(server) && !nodeProblemsOf(server.node).some(({ part }) => part === 'pod-routes');
+
+function withFewest(servers: readonly SiteAddressServer[], count: (one: SiteAddressServer) => number) {
+  const fewest = Math.min(...servers.map(count));
+  return servers.filter((one) => count(one) === fewest);
 }
 
 /**
  * Returns the name of the server that should have the address. Every move cuts the visitors' connections, so the address stays
  * with a healthy claimant. If only servers with a failed command are left, they try in turn.
  *
- * A server's `reach` changes only while it holds the address. So an address that is closed everywhere visits each server once,
+ * A server's `closed` changes only while it holds the address. So an address that is closed everywhere visits each server once,
  * and then stays: if only the probes are wrong, visitors lose no more than those few moves.
  */
 export function chooseSiteAddressServer(servers: readonly SiteAddressServer[]): string | undefined {
-  const willing = servers.filter(canTakeSiteAddress);
-  const open = willing.filter(({ reach }) => reach !== 'closed');
-  const able = open.length > 0 ? open : willing;
-  const healthy = able.filter(({ node }) => isNodeReadyAndReachable(node) && !isNodeUnfitForTraffic(node));
-  // A broken path between two machines blocks neither as a whole, but the holder must reach the Pods of all.
-  const connected = healthy.filter(({ node }) => !nodeProblemsOf(node).some(({ part }) => part === 'pod-routes'));
-  const fit = [connected, healthy].find(({ length }) => length > 0) ?? able;
+  const able = withFewest(servers.filter(canTakeSiteAddress), ({ closed }) => closed.length);
+  const fit = [able.filter(isFitForSiteAddress), able.filter(isHealthy)].find(({ length }) => length > 0) ?? able;
   // A port that is lacking takes down only its own sites, so it counts last. One that all servers lack is no reason to move.
-  const fewest = Math.min(...fit.map(({ lacking = [] }) => lacking.length));
-  const best = fit.filter(({ lacking = [] }) => lacking.length === fewest);
+  const best = withFewest(fit, ({ lacking = [] }) => lacking.length);
   const claimant = siteAddressClaimant(servers);
   if (claimant !== undefined && best.includes(claimant)) return claimant.name;
   if (best[0] !== undefined)
@@ -179,10 +207,10 @@ export function chooseSiteAddressServer(servers: readonly SiteAddressServer[]): 
 export const explainSiteAddressServers = (servers: readonly SiteAddressServer[]): string =>
   servers.map((server) => `${server.name}: ${reasonOf(server)}`).join('; ');
 
-function reasonOf({ node, state, reach }: SiteAddressServer): string {
+function reasonOf({ node, state, closed }: SiteAddressServer): string {
   if (isNodeSilent(node)) return 'it does not answer';
   if (state === 'taking') return 'it is taking the address';
-  if (state === 'standby' && reach === 'closed')
-    return 'no other server could connect to the address when it last held it';
+  if (state === 'standby' && closed.length > 0)
+    return `no other server could connect to ${describePorts(closed)} when it last held the address`;
   return state === 'standby' || state === 'holding' ? 'it stands by' : SITE_ADDRESS_OBSTACLES[state];
 }

@@ -7,8 +7,7 @@ import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { SiteAddressAnnouncer } from '#src/base/ports/dataplane.ts';
 import { hostAddressOfNode, nodeApiAddressOf } from '../node-facts.ts';
-import type { SiteAddressServer } from './claims.ts';
-import { SITE_PORTS } from './proxy-watch.ts';
+import { SITE_PORTS, type SiteAddressServer } from './claims.ts';
 
 const PROBE_MS = 2000;
 const CONNECT_MS = 2000;
@@ -25,33 +24,36 @@ export interface HolderProbeOptions {
   /** Undefined if no other server holds the address. */
   holder: () => SiteAddressServer | undefined;
   /** Called for each probe that has a result. */
-  found: (holder: string, isReached: boolean) => void;
+  found: (holder: string, closedPorts: number[]) => void;
 }
 
 export function createHolderProbe({ ip, clock, failingMs, connect, holder, found }: HolderProbeOptions): PeriodicLoop {
-  let failing: { epoch: number; sinceMs: number } | undefined;
+  let failing: { key: string; sinceMs: number } | undefined;
 
-  async function probe(node: Node): Promise<'reached' | 'closed' | 'unknown'> {
+  /** Returns the closed ports, or undefined if the probe says nothing. */
+  async function probe(node: Node): Promise<number[] | undefined> {
     const results = await Promise.all(SITE_PORTS.map((port) => connect({ ip, port }, CONNECT_MS)));
-    if (results.includes('local')) return 'unknown';
-    if (!results.includes('failed')) return 'reached';
+    if (results.includes('local')) return undefined;
+    const closed = SITE_PORTS.filter((_, at) => results[at] === 'failed');
+    if (closed.length === 0) return closed;
     // The control: if the holder's API port fails too, one of the two machines is off or cut off. That says nothing about the
     // address, and a result would count against the server long after its return.
     const host = hostAddressOfNode(node);
     const port = nodeApiAddressOf(node)?.port;
-    if (host === undefined || port === undefined) return 'unknown';
-    return (await connect({ ip: host, port }, CONNECT_MS)) === 'connected' ? 'closed' : 'unknown';
+    if (host === undefined || port === undefined) return undefined;
+    return (await connect({ ip: host, port }, CONNECT_MS)) === 'connected' ? closed : undefined;
   }
 
   async function run(): Promise<void> {
     const asked = holder();
-    const result = asked === undefined ? 'unknown' : await probe(asked.node);
-    const isCurrent = asked !== undefined && holder()?.epoch === asked.epoch;
-    if (!isCurrent || result !== 'closed') failing = undefined;
-    if (!isCurrent || result === 'unknown') return;
-    if (result === 'reached') return found(asked.name, true);
-    if (failing?.epoch !== asked.epoch) failing = { epoch: asked.epoch, sinceMs: clock.monotonicMs() };
-    if (clock.monotonicMs() - failing.sinceMs >= failingMs) found(asked.name, false);
+    const closed = asked && (await probe(asked.node));
+    if (asked === undefined || closed === undefined || holder()?.epoch !== asked.epoch) {
+      failing = undefined;
+      return;
+    }
+    const key = `${asked.epoch} ${closed.join()}`;
+    if (failing?.key !== key) failing = { key, sinceMs: clock.monotonicMs() };
+    if (closed.length === 0 || clock.monotonicMs() - failing.sinceMs >= failingMs) found(asked.name, closed);
   }
 
   return createLoop({ clock, pauseMs: PROBE_MS, run });

@@ -5,8 +5,10 @@ import type { IngressEntrance } from '../ingress/route.ts';
 import { isNodeSilent, isServerNode } from '../node-facts.ts';
 import {
   canTakeSiteAddress,
-  CLOSED_ADDRESS_REMEDY,
+  closedPortsRemedy,
+  describeUnknownPorts,
   explainSiteAddressServers,
+  lostPortsOf,
   serversBySiteAddress,
   siteAddressHolder,
   type SiteAddressServer,
@@ -33,9 +35,10 @@ function addressesOnlyOn(
 export const deadNodeAddressesOf = (nodes: readonly Node[], entrance: IngressEntrance): string[] =>
   addressesOnlyOn(nodes, isNodeSilent, entrance);
 
-/** A server at which the address was closed still takes it as the last resort, but nobody should count on that. */
+/** A server at which a port was closed that the holder has open still takes it as the last resort, but nobody should count on that. */
 function isSuccessor(server: SiteAddressServer, servers: readonly SiteAddressServer[]): boolean {
-  return canTakeSiteAddress(server) && !(server.reach === 'closed' && servers.some(({ wasReached }) => wasReached));
+  const holder = siteAddressHolder(servers);
+  return canTakeSiteAddress(server) && lostPortsOf(server, servers).every((port) => holder?.closed.includes(port));
 }
 
 const successorsOf = (servers: readonly SiteAddressServer[], lost: string): string[] =>
@@ -78,7 +81,7 @@ export function describeSiteAddresses(nodes: readonly Node[], seen: SeenMembers)
   const moving = [...serversBySiteAddress(nodes)].flatMap(([ip, servers]) => {
     const without = nodes.filter((node) => isServerNode(node) && !servers.some((one) => one.node === node)).map(nameOf);
     const unset = `${ip} is not set on ${without.join(', ')}: run 'kontiki up --address-for-sites ${ip}' there`;
-    const doubt = `no other server has ever connected to ${ip} at ports 80 and 443, so it is unknown whether visitors can`;
+    const { unknown } = siteAddressStanding(servers);
     return [
       `${ip} ${describeHolder(servers, seen)}`,
       ...servers.flatMap(({ name, node, lacking }) =>
@@ -86,7 +89,7 @@ export function describeSiteAddresses(nodes: readonly Node[], seen: SeenMembers)
           ? []
           : `${ip} lacks port ${lacking.join(', ')} while it is on ${name}, whose proxy cannot open that`,
       ),
-      ...(siteAddressStanding(servers) === 'neverReached' ? [doubt] : []),
+      ...(unknown.length > 0 ? [describeUnknownPorts(ip, unknown)] : []),
       ...(without.length > 0 ? [unset] : []),
     ];
   });
@@ -107,13 +110,13 @@ function describeHolder(
   servers: readonly SiteAddressServer[],
   { hasLeader, voters, unreachable }: SeenMembers,
 ): string {
-  const holder = siteAddressHolder(servers)?.name;
+  const { holder, lost } = siteAddressStanding(servers);
   if (holder === undefined) return `is held by no server (${explainSiteAddressServers(servers)})`;
   const stuck = hasLeader ? '' : '; it cannot move without a leader';
   if (unreachable.includes(holder)) return `was last on ${holder}, which does not answer${stuck}`;
   if (!hasLeader) return `was last on ${holder}${stuck}`;
-  if (siteAddressStanding(servers) === 'closed')
-    return `is on ${holder}, but the other servers can no longer connect to it: ${CLOSED_ADDRESS_REMEDY}`;
+  if (lost.length > 0)
+    return `is on ${holder}, but the other servers can no longer connect to it: ${closedPortsRemedy(lost)}`;
   const left = voters.filter((name) => name !== holder && !unreachable.includes(name));
   if (2 * left.length <= voters.length)
     return `is on ${holder}, and dies with it: no majority of the voters would be left to move it`;

@@ -3,10 +3,8 @@ import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { SiteAddressPorts } from '#src/base/ports/dataplane.ts';
 import { boundedListCheck, isPortNumber } from '#src/base/shape.ts';
-import { parseLackingPorts, type SiteAddressClaim } from './claims.ts';
+import { parseLackingPorts, SITE_PORTS, type SiteAddressClaim } from './claims.ts';
 
-/** Visitors know no other ports, so a proxy that had to choose high ones cannot serve the address. */
-export const SITE_PORTS = [80, 443];
 const POLL_MS = 500;
 const REPLY_MS = 1000;
 /** One late reply proves nothing: after a stall of this process, its timers fire before it reads what has arrived. */

@@ -36,10 +36,12 @@ import {
 import {
   canTakeSiteAddress,
   chooseSiteAddressServer,
-  CLOSED_ADDRESS_REMEDY,
+  closedPortsRemedy,
   explainSiteAddressServers,
+  isFitForSiteAddress,
   serversBySiteAddress,
   SITE_ADDRESS_ANNOTATION,
+  SITE_PORTS,
   type SiteAddressClaim,
   siteAddressClaimant,
   siteAddressClaimOf,
@@ -49,7 +51,7 @@ import {
   siteAddressStanding,
 } from './claims.ts';
 import { createHolderProbe, FAILING_MS_ON_LINK, FAILING_MS_WITH_COMMAND } from './holder-probe.ts';
-import { createProxyWatch, type ProxyWatch, SITE_PORTS } from './proxy-watch.ts';
+import { createProxyWatch, type ProxyWatch } from './proxy-watch.ts';
 import { RoutingCommand } from './routing-command.ts';
 
 const RETRY_MS = 100;
@@ -102,8 +104,10 @@ export class SiteAddressKeeper {
   readonly #proxy: ProxyWatch;
   readonly #command: RoutingCommand | undefined;
   readonly #probing: PeriodicLoop | undefined;
-  /** What this process has found, by holder. The claim also keeps the results of earlier processes. */
-  readonly #probes = new Map<string, boolean>();
+  /** What this process has found, by holder; undefined if it is forgotten. The claim also keeps the results of earlier processes. */
+  readonly #probes = new Map<string, number[] | undefined>();
+  /** The names of the servers that were unfit at the last look. */
+  #unfit: string | undefined;
   /** Two loops, because the address must be renewed while a request to the API waits for a quorum. */
   readonly #claiming: PeriodicLoop;
   readonly #renewing: PeriodicLoop;
@@ -140,9 +144,9 @@ export class SiteAddressKeeper {
           const holder = siteAddressHolder(this.#serversOf(options.nodes.list()));
           return holder?.name === nodeName ? undefined : holder;
         },
-        found: (holder, isReached) => {
-          if (this.#probes.get(holder) !== isReached) this.#claiming.soon();
-          this.#probes.set(holder, isReached);
+        found: (holder, closed) => {
+          if (this.#probes.get(holder)?.join() !== closed.join()) this.#claiming.soon();
+          this.#probes.set(holder, closed);
         },
       });
     this.#renewing = createLoop({ clock, pauseMs: ANNOUNCE_MS, run: () => this.#renew() });
@@ -217,6 +221,7 @@ export class SiteAddressKeeper {
       this.#tenure = undefined;
       this.#renewing.soon();
     }
+    this.#forgetProbesInNeed(servers);
     const claim = this.#nextClaim(own, servers);
     const isClaiming = claim.state === 'taking' || claim.state === 'holding';
     if (!isClaiming) this.#command?.cancel();
@@ -241,11 +246,24 @@ export class SiteAddressKeeper {
 
   #reportStanding(servers: readonly SiteAddressServer[]): void {
     const { log, ip, isLeader } = this.#options;
-    const standing = isLeader() ? siteAddressStanding(servers) : undefined;
-    const unheld = standing === 'unheld' ? `${ip}: ${explainSiteAddressServers(servers)}` : undefined;
-    reportOrClearProblem(log.problems, NO_HOLDER, unheld);
-    const closed = `${ip} on ${siteAddressHolder(servers)?.name}: ${CLOSED_ADDRESS_REMEDY}`;
-    reportOrClearProblem(log.problems, CLOSED, standing === 'closed' ? closed : undefined);
+    const { holder, lost } = siteAddressStanding(servers);
+    const unheld = `${ip}: ${explainSiteAddressServers(servers)}`;
+    reportOrClearProblem(log.problems, NO_HOLDER, isLeader() && holder === undefined ? unheld : undefined);
+    const closed = `${ip} on ${holder}: ${closedPortsRemedy(lost)}`;
+    reportOrClearProblem(log.problems, CLOSED, isLeader() && lost.length > 0 ? closed : undefined);
+  }
+
+  /**
+   * A firewall may have been repaired long ago, and only holding the address shows that. So when all open servers are unfit, the
+   * closed ones that are fit get another try: one for each change in health, so that the address does not go back and forth.
+   */
+  #forgetProbesInNeed(servers: readonly SiteAddressServer[]): void {
+    const unfit = servers.flatMap((one) => (isFitForSiteAddress(one) ? [] : one.name)).join();
+    if (unfit === this.#unfit) return;
+    this.#unfit = unfit;
+    const open = servers.filter((one) => canTakeSiteAddress(one) && one.closed.length === 0);
+    if (open.length === 0 || open.some(isFitForSiteAddress)) return;
+    for (const { name } of servers.filter(isFitForSiteAddress)) this.#probes.set(name, undefined);
   }
 
   #nextClaim(own: Node, servers: readonly SiteAddressServer[]): SiteAddressClaim {
@@ -254,8 +272,8 @@ export class SiteAddressKeeper {
     const { epoch = 0, probes: earlier = {} } = published?.ip === ip ? published : {};
     const probes = Object.fromEntries(
       servers.flatMap(({ name }) => {
-        const isReached = this.#probes.get(name) ?? earlier[name];
-        return typeof isReached === 'boolean' ? [[name, isReached] as const] : [];
+        const closed = this.#probes.has(name) ? this.#probes.get(name) : earlier[name];
+        return Array.isArray(closed) ? [[name, closed] as const] : [];
       }),
     );
     const { lacking } = this.#proxy.ports() ?? {};
@@ -265,7 +283,11 @@ export class SiteAddressKeeper {
       epoch,
       wasHeld: state === 'holding' || servers.some(({ wasHeld }) => wasHeld),
       probes,
-      wasReached: Object.values(probes).includes(true) || servers.some(({ wasReached }) => wasReached),
+      reached: SITE_PORTS.filter(
+        (port) =>
+          Object.values(probes).some((closed) => !closed.includes(port)) ||
+          servers.some(({ reached }) => reached.includes(port)),
+      ),
       ...(lacking && { lacking }),
     });
     const obstacle = this.#obstacle(own);

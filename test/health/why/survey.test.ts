@@ -536,6 +536,12 @@ for (const [title, nodes, told, deadAddresses] of [
     ['192.0.2.100'],
   ],
   [
+    'a firewall has closed only a port that the site does not need',
+    [proxyNode(1, { claim: 'holding' }), proxyNode(2, { ready: 'Unknown' }), proxyNode(3, { claim: 'lost443OnN1' })],
+    ['All sites still work at 192.0.2.100.'],
+    undefined,
+  ],
+  [
     "no server has ever connected to the sites' address",
     [proxyNode(1, { claim: 'holding' }), proxyNode(2, { ready: 'Unknown' }), proxyNode(3, { claim: 'neverReachedN1' })],
     [undefined],

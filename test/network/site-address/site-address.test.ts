@@ -279,10 +279,29 @@ test('an address that is closed on all servers visits each once, and is a proble
   await pass(600);
   t.is(network.moves, 3);
   t.regex(await status(), /the other servers can no longer connect to it/);
-  t.regex(problems(), new RegExp(`192.0.2.100 on ${network.routedTo}: open ports 80 and 443`));
+  t.regex(problems(), new RegExp(`192.0.2.100 on ${network.routedTo}: open port 443 `));
   network.closed.clear();
   await pass(5);
   t.is(problems(), '');
+});
+
+test('a server that was closed gets one more try when all open ones are unfit', async (t) => {
+  const { first, servers, network, pass, setReady } = await createServers({ hasCommand: false });
+  const setOthers = async (status: string): Promise<void> => {
+    for (const { name } of servers) if (name !== first.name) await setReady(name, status);
+    await pass(120);
+  };
+  network.closed.add(first.name);
+  await pass(60);
+  await setOthers('False');
+  t.false(first.hasAddress);
+  const { moves } = network;
+  await pass(600);
+  t.is(network.moves, moves);
+  await setOthers('True');
+  network.closed.clear();
+  await setOthers('False');
+  t.true(first.hasAddress);
 });
 
 test('an address that the servers have never reached is unknown, and no problem', async (t) => {
