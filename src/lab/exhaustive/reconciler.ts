@@ -38,7 +38,7 @@ export function storyOfReconciler(
 export function endComparerOf({ reconciler }: ActorStory): EndComparer {
   const excuse = createDifferenceFilter(reconciler?.ignore ?? []);
   const snapshotOf = (objects: readonly object[]) => ({
-    objects: objects as ObservedObject[],
+    objects: objects.map(withoutNodeNames),
     created: [],
     deleted: [],
   });
@@ -50,6 +50,14 @@ export function endComparerOf({ reconciler }: ActorStory): EndComparer {
       reference.compare(0, snapshotOf(objects)).filter((one) => excuse(one, { kind: kind }) === undefined);
   };
 }
+
+/** The node of a Pod or of an endpoint is the scheduler's choice, and differs between correct runs. */
+const withoutNodeNames = (object: object): ObservedObject =>
+  /^(?:Pod|Endpoints|EndpointSlice)$/.test((object as ObservedObject).kind)
+    ? (JSON.parse(
+        JSON.stringify(object, (key, value: unknown) => (key === 'nodeName' ? undefined : value)),
+      ) as ObservedObject)
+    : (object as ObservedObject);
 
 /** Adds what is particular to a reconciler. A finding that the variant `expect`s becomes an accepted cause. */
 export function withReconcilerEvidence(

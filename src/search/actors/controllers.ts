@@ -24,7 +24,7 @@ import type { ChangeHandler, IndexFunction } from '#src/client/object-copy.ts';
 import { createSimLog } from '#src/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import type { Questioning, StateQuestion } from './answers.ts';
-import { STORY_EPOCH_MS } from './history.ts';
+import { keyOfNodeTaint, STORY_EPOCH_MS } from './history.ts';
 import {
   LANE_KINDS,
   type LaneKind,
@@ -180,17 +180,27 @@ export class StoryControllers {
    */
   #nodeHealth(): NodeHealth {
     const ignore = (): undefined => undefined;
-    const sinceMs = (atMs: number | undefined, { nowMs, electedMs }: { nowMs: number; electedMs: number }): number =>
-      atMs === undefined ? 0 : nowMs - Math.max(atMs, electedMs);
+    const sinceMs = (atMs: number, { nowMs, electedMs }: { nowMs: number; electedMs: number }): number =>
+      nowMs - Math.max(atMs, electedMs);
     return {
       get unwell() {
         return new Set<string>();
       },
-      silentMs: (name) => this.#ask(({ history: { facts } }) => sinceMs(facts.lostNodes[name], facts)),
+      // A live node's next heartbeat always comes in time, so its grace period never ends. With a silence of 0, that timer
+      // would fire and start again forever. It cannot be dropped afterwards, since an actor has only one timer for the
+      // earliest of its delays, and that of a toleration would be lost with it.
+      silentMs: (name) =>
+        this.#ask(({ history: { facts } }) =>
+          name in facts.lostNodes ? sinceMs(facts.lostNodes[name]!, facts) : -Infinity,
+        ),
       isUnheard: (name) =>
         this.#ask(({ history: { facts } }) => (facts.lostNodes[name] ?? Infinity) <= facts.electedMs),
-      taintedMs: (_, { timeAdded }) =>
-        this.#ask(({ history: { facts } }) => sinceMs(Date.parse(timeAdded ?? '') || STORY_EPOCH_MS, facts)),
+      taintedMs: ({ metadata: { name = '' } }, taint) =>
+        this.#ask(({ history: { facts } }) => {
+          // The controller dates its own taints. A user's taint has no date, or one that the leader does not go by.
+          const ownMs = Date.parse(taint.timeAdded ?? '') || STORY_EPOCH_MS;
+          return sinceMs(facts.taintedAtMs[keyOfNodeTaint(name, taint)] ?? ownMs, facts);
+        }),
       turnOf: () => ({ isAloneSilent: false, waitMs: 0 }),
       reset: ignore,
       forget: ignore,

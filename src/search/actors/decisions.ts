@@ -106,7 +106,7 @@ export class KindDecisions {
     if (!before.isBackingOff) this.coverage.observed(state, step.guards);
     if (step.intents.length === 0) {
       if (this.#reconciler.canDrop(noted, state)) return this.#pooled({ state, intents: [], after: asleep });
-      const after = { ...asleep, memory: this.#memoryOf(noted.snapshot), dueAtMs: dueAtMsOf(noted, questioning, slot) };
+      const after = { ...asleep, memory: this.#memoryOf(noted.snapshot), dueAtMs: dueAtMsOf(noted, questioning) };
       return this.#pooled({ state, intents: [], after });
     }
     const intents: ActorDecision['intents'][number][] = [];
@@ -145,10 +145,9 @@ export class KindDecisions {
   }
 }
 
-function dueAtMsOf({ timers }: NotedMemory, questioning: Questioning, slot: ObjectSlot): number | undefined {
+function dueAtMsOf({ timers }: NotedMemory, questioning: Questioning): number | undefined {
   const delayMs = timers.get('due');
-  if (delayMs === undefined) return undefined;
-  // The timer of a live node would only find that a heartbeat has come, and start again, forever.
-  if (slot.kind === 'Node' && !questioning.ask(({ history }) => slot.name in history.facts.lostNodes)) return undefined;
+  // The grace period of a live node has no end (controllers.ts).
+  if (delayMs === undefined || delayMs === Infinity) return undefined;
   return questioning.ask(({ history }) => history.facts.nowMs) + delayMs;
 }

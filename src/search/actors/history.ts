@@ -1,4 +1,5 @@
 /** The part of a state that is in no object: how far the story has come, the faults so far, and the time. */
+import type { Taint } from '#src/api/objects/node.ts';
 import type { OperatorFault } from '#src/sim/story/operator-faults.ts';
 import { type Mentions, remembered, sortedJson, uidsIn } from './objects.ts';
 import { type ActorFaultCounts, NO_ACTOR_FAULTS } from './story.ts';
@@ -15,7 +16,9 @@ export interface StoryFacts {
   readonly nowMs: number;
   /** The time at which each lost node fell silent. */
   readonly lostNodes: Readonly<Record<string, number>>;
-  /** The time of the last election while a node was lost. A new leader measures silence from its election. */
+  /** By `keyOfNodeTaint`, the time at which the user last added each NoExecute taint. */
+  readonly taintedAtMs: Readonly<Record<string, number>>;
+  /** The time of the last election after a node was lost or tainted. A new leader measures both from its election. */
   readonly electedMs: number;
   /** The number of ready Pods that faults and the user have taken away, for which no controller is to blame. */
   readonly disturbed: number;
@@ -36,6 +39,7 @@ export const FIRST_STORY_FACTS: StoryFacts = {
   faults: NO_ACTOR_FAULTS,
   nowMs: STORY_EPOCH_MS,
   lostNodes: {},
+  taintedAtMs: {},
   electedMs: 0,
   disturbed: 0,
   completions: {},
@@ -44,6 +48,9 @@ export const FIRST_STORY_FACTS: StoryFacts = {
   hasStuckSurplus: false,
   named: 0,
 };
+
+export const keyOfNodeTaint = (node: string, { key, value = '', effect }: Taint): string =>
+  `${node} ${key}=${value}:${effect}`;
 
 export class StoryHistory {
   readonly id: number;

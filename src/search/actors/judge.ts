@@ -1,11 +1,12 @@
 /** Judges the states of one story by the built-in guarantees and by the invariants of a user's module. */
 import type { KubeObject } from '#src/api/object.ts';
 import { broken, HOLDS } from '#src/sim/check.ts';
-import { type StoryChecks, WAITS, WAKE_UPS } from './checks.ts';
+import { CONVERGES, type StoryChecks, WAITS, WAKE_UPS } from './checks.ts';
 import { type GuaranteedKind, type StoryView, listNewlyRolledOut } from './guarantees.ts';
 import { LANE_KINDS, type LaneKind, type ObjectPool, type ObjectSlot, remembered } from './objects.ts';
 import type { ActorsState, StateDraft } from './state.ts';
 import type { ActorStory } from './story.ts';
+import type { StorySurroundings } from './surroundings.ts';
 import type { StateJudgement, StoryAnswer, StoryTally } from './tally.ts';
 import type { StoryUser } from './user.ts';
 
@@ -13,6 +14,7 @@ interface JudgeSetup {
   readonly story: ActorStory;
   readonly pool: ObjectPool;
   readonly user: StoryUser;
+  readonly surroundings: StorySurroundings;
   readonly checks: StoryChecks;
   readonly tally: StoryTally;
 }
@@ -51,7 +53,7 @@ export class StoryJudge {
         ? [...ofReconciler]
         : [...(isIdle ? [{ rule: WAKE_UPS, answer: woken }] : []), ...checks.askGuarantees(view)];
       // The rest describes the story. While `setup` is being created, there is no ready Pod yet, for example.
-      if (!this.isEstablished) return tally.judge(answers);
+      if (!this.isEstablished) return tally.judge(this.#explained(state, answers));
       if (isQuiet && story.steps.some((step) => step.do === 'wait')) {
         const lack = user.waitOf(state)?.lack;
         answers.push({ rule: WAITS, answer: lack === undefined ? HOLDS : broken(`${lack}, and nothing more happens`) });
@@ -60,7 +62,16 @@ export class StoryJudge {
         ...state.lanes.flatMap(({ store }) => store.versions.map(({ object }) => object)),
         ...(ofReconciler ? [] : user.fixed),
       ];
-      return tally.judge([...answers, ...checks.askInvariants(view, listObjects)]);
+      return tally.judge([...this.#explained(state, answers), ...checks.askInvariants(view, listObjects)]);
+    });
+  }
+
+  /** Adds what `kubectl describe pod` would tell to a finding that something does not end. */
+  #explained(state: ActorsState, answers: readonly StoryAnswer[]): StoryAnswer[] {
+    return answers.map((one) => {
+      if (one.answer.is !== 'broken' || ![CONVERGES, WAITS].includes(one.rule)) return one;
+      const why = this.#setup.surroundings.explainWaitingPod(state);
+      return why === undefined ? one : { ...one, answer: broken(`${one.answer.why}; ${why}`) };
     });
   }
 

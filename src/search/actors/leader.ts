@@ -23,7 +23,7 @@ import {
 import { type PossibleStep, processOf, TIME_PROCESS } from './steps.ts';
 import { NOT_FOUND, type StoreAnswer, type StoryStore } from './store.ts';
 import type { ActorFaultCounts } from './story.ts';
-import { notePodRemoval } from './surroundings.ts';
+import { noteEviction, notePodRemoval } from './surroundings.ts';
 
 interface LeaderSetup {
   readonly pool: ObjectPool;
@@ -217,6 +217,7 @@ export class StoryLeader {
       const before = request.slot && draft.stored(request.slot);
       const answer = store.write(draft, request, isOutdated);
       if (before?.slot.kind === 'Pod' && draft.stored(before.slot) === undefined) notePodRemoval(draft, before);
+      if (before?.slot.kind === 'Pod') noteEviction(draft, before);
       if (request.slot?.kind === 'ReplicaSet' && !(answer instanceof Error)) noteStuckSurplus(draft, answer);
       return mishap === 'answer' ? UNANSWERED : answer;
     });
@@ -292,7 +293,9 @@ export class StoryLeader {
       draft.late = [...draft.late, ...flights.map(({ pending, outdated }) => ({ pending, outdated }))];
     draft.history = draft.history
       .afterFault('leaderChanges')
-      .after('elect', ({ lostNodes, nowMs }) => (Object.keys(lostNodes).length > 0 ? { electedMs: nowMs } : {}));
+      .after('elect', ({ lostNodes, taintedAtMs, nowMs }) =>
+        Object.keys({ ...lostNodes, ...taintedAtMs }).length > 0 ? { electedMs: nowMs } : {},
+      );
     draft.actors = [];
     draft.openNames = [];
     draft.lanes.forEach(({ store, unseen }, lane) => {

@@ -35,6 +35,7 @@ import type { PlantedActorBug } from './planted-bugs.ts';
 import { type EndComparer, ReconcilerGuarantees } from './reconciler/guarantees.ts';
 import type { ReconcilerPorts } from './reconciler/protocol.ts';
 import { StoryReconciler } from './reconciler/reconciler.ts';
+import { StoryScheduler } from './scheduler.ts';
 import { type ActorsState, keyOfActorsState, StateDraft, type StepEvent } from './state.ts';
 import type { ActorStep, PossibleStep } from './steps.ts';
 import { StoryStore } from './store.ts';
@@ -163,6 +164,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       pool,
       store,
       story,
+      scheduler: new StoryScheduler({ story, tally: this.tally, storesNodes: kinds.has('Node') }),
       wake: (to, slot) => this.#leader.wake(to, slot),
     });
     this.#user = new StoryUser({ story, pool, store, surroundings: this.#surroundings });
@@ -170,7 +172,14 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       for (const name of part.models) this.tally.models.add(name);
     const checks = new StoryChecks(story, modules.invariants, this.tally);
     this.guarantees = checks.names;
-    this.#judge = new StoryJudge({ story, pool, user: this.#user, checks, tally: this.tally });
+    this.#judge = new StoryJudge({
+      story,
+      pool,
+      user: this.#user,
+      surroundings: this.#surroundings,
+      checks,
+      tally: this.tally,
+    });
     const lanes = Array.from({ length: LANE_COUNT }, () => ({
       cache: pool.table([]),
       unseen: [],
@@ -334,7 +343,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       broken ??= violations[0];
       // The order of `steps` depends on what the model has met before, and a replay must take the same ones.
       const [next] = steps
-        .filter(({ process }) => process !== undefined)
+        .filter(({ process, isAlternative }) => process !== undefined && isAlternative !== true)
         .sort((a, b) => turnOf(a) - turnOf(b) || (nameOf(a) < nameOf(b) ? -1 : 1));
       if (next === undefined || (broken !== undefined && !goesOn)) return { state, ...(broken && { broken }) };
       served.set(next.process, count);

@@ -31,6 +31,7 @@ export const LANE_RESOURCES = {
 export type LaneKind = keyof typeof LANE_RESOURCES;
 export const LANE_KINDS = Object.keys(LANE_RESOURCES) as LaneKind[];
 export const POD_LANE = LANE_KINDS.indexOf('Pod');
+export const CLAIM_LANE = LANE_KINDS.indexOf('PersistentVolumeClaim');
 export const NODE_LANE = LANE_KINDS.indexOf('Node');
 /** The lane of all other kinds together. No controller watches them, so its cache is its store. */
 export const OTHER_LANE = LANE_KINDS.length;

@@ -43,7 +43,7 @@ export interface ActorStep {
   readonly do: (typeof ACTOR_STEP_NAMES)[number];
   /** The object, as `Kind/name`, or the kind of a cache. */
   readonly of?: string;
-  /** The index of a write in its proposal, or of a late proposal. */
+  /** The index of a write in its proposal, of a late proposal, or of a Pod's node among several if it is not 0. */
   readonly nth?: number;
 }
 
@@ -51,6 +51,8 @@ export interface PossibleStep {
   readonly step: ActorStep;
   /** See `SimGraphEdge.process`. Faults and the user's steps have none: a run must end well without them too. */
   readonly process: number | undefined;
+  /** True for a further outcome of the process's step, which a calm run does not take. */
+  readonly isAlternative?: boolean;
   readonly take: (draft: StateDraft) => void;
 }
 

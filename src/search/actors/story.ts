@@ -43,7 +43,7 @@ export interface ActorStory {
   readonly lag?: number;
   /** A state with more Pods in the store is judged, but not continued. Without it, some broken controllers have no end. */
   readonly maxPods?: number;
-  /** The number of nodes, which matters only if one is lost. */
+  /** The number of nodes. */
   readonly nodes: number;
   /** With `instant`, a Pod is bound and starts in one step, and stops and is removed in one. Only real nodes take `real`. */
   readonly pods: 'instant' | 'stepwise' | 'real';

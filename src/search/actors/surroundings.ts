@@ -1,10 +1,10 @@
 /**
- * The models around the controllers: the scheduler, the kubelets and the garbage collector. They read the store itself,
- * and write through the real registry. The status of a Pod comes from its production machines (kubelet.ts).
+ * The models around the controllers: the scheduler's loop, the kubelets and the garbage collector. They read the store
+ * itself, and write through the real registry. Production code gives a Pod its node (scheduler.ts) and status (kubelet.ts).
  * test/search/actors/conformance.sim.test.ts checks that whole simulated nodes do nothing that is missing here.
  */
 import { COMPLETION_INDEX_KEY, JOB_TRACKING_FINALIZER } from '#actors/job/pods.ts';
-import { controllerOf, type KubeObject, type OwnerReference } from '#src/api/object.ts';
+import { controllerOf, isConditionTrue, type KubeObject, type OwnerReference } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodBeingDeleted, isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
@@ -24,6 +24,7 @@ import {
   type PooledWrite,
   remembered,
 } from './objects.ts';
+import type { StoryScheduler } from './scheduler.ts';
 import type { ActorsState, StateDraft } from './state.ts';
 import { type ActorStep, type PossibleStep, processOf } from './steps.ts';
 import type { StoryStore } from './store.ts';
@@ -34,11 +35,17 @@ const FOREGROUND_FINALIZER = 'foregroundDeletion';
 type PodAction = 'bind' | KubeletEvent | 'remove';
 
 export class StorySurroundings {
-  readonly models = ['the scheduler', 'kubelets around their machines', 'the garbage collector'];
+  readonly models = [
+    'the scheduler around its filters and scores',
+    'kubelets around their machines',
+    'the garbage collector',
+  ];
   readonly #pool: ObjectPool;
   readonly #store: StoryStore;
   readonly #story: ActorStory;
   readonly #machines: KubeletMachines;
+  readonly #scheduler: StoryScheduler;
+  readonly #nodeNames: ReadonlySet<string>;
   readonly #wake: (draft: StateDraft, slot: ObjectSlot) => void;
   readonly #writes = new Map<ObjectVersion, Map<string, PooledWrite>>();
 
@@ -47,12 +54,15 @@ export class StorySurroundings {
     store: StoryStore;
     story: ActorStory;
     machines: KubeletMachines;
+    scheduler: StoryScheduler;
     wake: (draft: StateDraft, slot: ObjectSlot) => void;
   }) {
     this.#pool = setup.pool;
     this.#store = setup.store;
     this.#story = setup.story;
     this.#machines = setup.machines;
+    this.#scheduler = setup.scheduler;
+    this.#nodeNames = new Set(Array.from({ length: setup.story.nodes }, (_, index) => storyNodeName(index)));
     this.#wake = setup.wake;
   }
 
@@ -95,18 +105,14 @@ export class StorySurroundings {
       steps.push({ step: { do: name, of: slot.title }, process, take });
     };
     const node = pod.spec?.nodeName;
-    if (node === undefined) {
-      const chosen = isPodBeingDeleted(pod) ? undefined : chooseNode(state);
-      if (chosen === undefined) return;
-      return isStepwise || chosen in lostNodes ? add('bind', ['bind']) : add('start', ['bind', 'start']);
-    }
+    if (node === undefined) return isPodBeingDeleted(pod) ? undefined : this.#addBindings(state, version, steps);
     if (node in lostNodes) return;
     if (isPodBeingDeleted(pod)) {
       if (!isPodTerminal(pod)) add('stop', isStepwise ? ['stop'] : ['stop', 'remove']);
       else if (pod.metadata.deletionGracePeriodSeconds !== 0) add('remove', ['remove']);
       return;
     }
-    if (isPodTerminal(pod)) return;
+    if (isPodTerminal(pod) || !this.#nodeNames.has(node)) return;
     if (pod.status?.containerStatuses?.[0]?.state?.running === undefined) return add('start', ['start']);
     if (!isPodReady(pod)) return;
     if (pod.spec?.restartPolicy !== 'Always') add('finish', ['finish']);
@@ -114,8 +120,37 @@ export class StorySurroundings {
     if (faults.lostPods < this.#story.faults.lostPods) add('lose-pod', ['stop', 'remove'], 'lostPods');
   }
 
+  #addBindings(state: StateDraft, version: ObjectVersion, steps: PossibleStep[]): void {
+    const { slot } = version;
+    this.#scheduler.place(state, version).nodes.forEach((node, nth) => {
+      const starts = this.#story.pods !== 'stepwise' && !(node in state.history.facts.lostNodes);
+      steps.push({
+        step: { do: starts ? 'start' : 'bind', of: slot.title, ...(nth > 0 && { nth }) },
+        process: processOf(slot, 'surroundings'),
+        isAlternative: nth > 0,
+        take: (to) => this.#act(to, version, starts ? ['bind', 'start'] : ['bind'], node),
+      });
+    });
+  }
+
+  /** Says why a Pod cannot run, if there is one that cannot. */
+  explainWaitingPod(state: ActorsState): string | undefined {
+    for (const version of state.lanes[POD_LANE]!.store.versions) {
+      const pod = version.object as Pod;
+      const why = isPodBeingDeleted(pod) || isPodTerminal(pod) ? undefined : this.#whyWaiting(state, version);
+      if (why !== undefined) return `${version.slot.title} waits: ${why}`;
+    }
+    return undefined;
+  }
+
+  #whyWaiting(state: ActorsState, version: ObjectVersion): string | undefined {
+    const node = (version.object as Pod).spec?.nodeName;
+    if (node === undefined) return this.#scheduler.place(state, version).why;
+    return this.#nodeNames.has(node) ? undefined : `there is no node ${node}`;
+  }
+
   /** Applies the writes of one step as one change, so that no cache sees the versions between them. */
-  #act(draft: StateDraft, version: ObjectVersion, actions: readonly PodAction[]): void {
+  #act(draft: StateDraft, version: ObjectVersion, actions: readonly PodAction[], chosen = ''): void {
     const { slot, object } = version;
     const { nowMs } = draft.history.facts;
     let from: ObjectVersion | undefined = version;
@@ -123,7 +158,7 @@ export class StorySurroundings {
       const pod = from!.object as Pod;
       if (action === 'remove' && !isPodTerminal(pod)) break;
       if (action === 'remove') notePodRemoval(draft, from!);
-      const node = action === 'bind' ? chooseNode(draft)! : '';
+      const node = action === 'bind' ? chosen : '';
       const isReady = !neverBecomesReady(this.#story, pod.spec);
       const write = this.#writeOf(from!, `${action} ${node} ${nowMs}`, () =>
         podWrite(action, pod, { node, nowMs, isReady, machines: this.#machines }),
@@ -196,14 +231,6 @@ const hasDependents = ({ lanes }: ActorsState, uid: string | undefined): boolean
 const podsOn = ({ lanes }: ActorsState, node: string): ObjectVersion[] =>
   lanes[POD_LANE]!.store.versions.filter(({ object }) => (object as Pod).spec?.nodeName === node);
 
-/** Returns the node without taints that has the fewest Pods. A story in which no node is lost has no Node objects. */
-function chooseNode(state: ActorsState): string | undefined {
-  const { versions } = state.lanes[NODE_LANE]!.store;
-  if (versions.length === 0) return storyNodeName(0);
-  const open = versions.filter(({ object }) => ((object as Node).spec?.taints ?? []).length === 0);
-  return open.map(({ slot }) => slot.name).sort((a, b) => podsOn(state, a).length - podsOn(state, b).length)[0];
-}
-
 /** Returns true unless a kubelet has reported the Pod's end, or an administrator has vouched that its node is off. */
 function mayStillRun({ lanes }: ActorsState, pod: Pod): boolean {
   const name = pod.spec?.nodeName;
@@ -219,6 +246,15 @@ export function notePodRemoval(draft: StateDraft, { slot, object }: ObjectVersio
   draft.history = draft.history.after(`abandon ${slot.key}`, ({ abandoned }) => ({
     abandoned: [...new Set([...abandoned, slot.key])].sort(),
   }));
+}
+
+/** A taint that evicts a Pod is the user's wish, so no rollout is to blame. The Pods of a lost node are counted already. */
+export function noteEviction(draft: StateDraft, before: ObjectVersion): void {
+  const pod = before.object as Pod;
+  const after = draft.stored(before.slot)?.object as Pod | undefined;
+  if (isPodBeingDeleted(pod) || (after !== undefined && !isPodBeingDeleted(after))) return;
+  if ((pod.spec?.nodeName ?? '') in draft.history.facts.lostNodes) return;
+  if (isConditionTrue(pod.status?.conditions, 'DisruptionTarget')) draft.history = draft.history.afterDisturbing(1);
 }
 
 function podWrite(action: PodAction, pod: Pod, at: Parameters<typeof podStatusAfter>[2] & { node: string }): Write {

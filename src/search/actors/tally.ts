@@ -40,6 +40,8 @@ export class StoryTally {
   reconciler: { runCount: number; writtenKinds: string[] } | undefined;
   /** The waits for a deletion whose object no run has had so far. */
   readonly unseenDeletions: Set<StepOf<'wait'>>;
+  /** True if the search took the choice of a node for unimportant, and then the Pods did not fit on one. */
+  hasUntriedPlacements = false;
   readonly lifecycleCalls: ModuleCalls = {};
   readonly #story: ActorStory;
   /** For each rule its total under the subject undefined, and its count for each subject. */
@@ -103,6 +105,8 @@ export class StoryTally {
     if (this.#stepsTaken < this.#story.steps.length) return [`step ${this.#stepsTaken + 1} was never taken`];
     if (this.unseenDeletions.size > 0)
       return [...this.unseenDeletions].map((step) => describeUnseenDeletion(step, this.#story.steps));
+    if (this.hasUntriedPlacements)
+      return ['the Pods outgrew one node, and not every placement was tried; --target simulator takes that'];
     if (isModuleUncalled(this.lifecycleCalls))
       return [`nothing of ${this.#story.lifecycle} was ever called; give the story a step that reaches it`];
     return ACTOR_FAULT_NAMES.flatMap((name) => {

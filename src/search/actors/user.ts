@@ -1,6 +1,7 @@
 /** Turns the objects and steps of a story into writes, as kubectl would send them. */
 import { findKindByName } from '#src/api/kinds.ts';
 import { type KubeObject, deepEqual } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
 import { computeApplyPatch } from '#src/api/patch/apply-patch.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
@@ -19,6 +20,8 @@ import {
   manifestWithNulls,
   withoutServerFields,
 } from '#src/sim/story/steps.ts';
+import { keyOfNodeTaint } from './history.ts';
+import { buildStoryNodes } from './nodes.ts';
 import {
   type LaneKind,
   NODE_LANE,
@@ -31,7 +34,7 @@ import {
 } from './objects.ts';
 import type { StateDraft } from './state.ts';
 import type { StoryStore } from './store.ts';
-import { type ActorStory, describeUserStep, storyNodeName, storyFault } from './story.ts';
+import { type ActorStory, describeUserStep, storyFault } from './story.ts';
 import type { StorySurroundings } from './surroundings.ts';
 
 /** The kinds that a story may bring, each with the kinds that its controller adds. */
@@ -150,10 +153,7 @@ export class StoryUser {
   createSetup(draft: StateDraft, hasNodes: boolean): void {
     const { story } = this.#setup;
     for (const version of this.#readable) draft.commit(version.slot, version);
-    const status = { conditions: [{ type: 'Ready', status: 'True' }] };
-    const nodes = Array.from({ length: hasNodes ? story.nodes : 0 }, (_, index) => {
-      return { apiVersion: 'v1', kind: 'Node', metadata: { name: storyNodeName(index) }, status };
-    });
+    const nodes = hasNodes ? buildStoryNodes(story) : [];
     this.asked[0] = new Map(
       this.#apply(draft, { objects: [...nodes, ...story.setup] }, 'setup').map((slot) => [
         slot,
@@ -246,6 +246,7 @@ export class StoryUser {
     if (slot.kind === 'Pod') draft.history = draft.history.afterDisturbing(1);
     if (slot.kind === 'ReplicaSet')
       draft.history = draft.history.afterDisturbing(draft.lanes[POD_LANE]!.store.versions.length);
+    const taintsBefore = evictingTaintsOf(draft.stored(slot));
     this.#write(draft, place, '', () => {
       if (step.do === 'delete')
         return pool.write({
@@ -260,6 +261,10 @@ export class StoryUser {
         throw storyFault(story, `${place}: ${errorMessageOf(error)}`);
       }
     });
+    for (const key of evictingTaintsOf(draft.stored(slot)).filter((one) => !taintsBefore.includes(one)))
+      draft.history = draft.history.after(`taint ${key}`, ({ taintedAtMs, nowMs }) => ({
+        taintedAtMs: { ...taintedAtMs, [key]: nowMs },
+      }));
     return [slot];
   }
 
@@ -286,6 +291,12 @@ export class StoryUser {
       return pool.slotOf(resource, resource.namespaced ? namespace : undefined, name);
     });
   }
+}
+
+function evictingTaintsOf(version: ObjectVersion | undefined): string[] {
+  if (version?.slot.lane !== NODE_LANE) return [];
+  const taints = (version.object as Node).spec?.taints ?? [];
+  return taints.filter(({ effect }) => effect === 'NoExecute').map((one) => keyOfNodeTaint(version.slot.name, one));
 }
 
 /** The manager of a server-side apply, as on whole nodes. */

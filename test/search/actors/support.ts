@@ -4,8 +4,9 @@ import { readActorStories, shippedStoriesPath } from '#src/cli/sim/actor-stories
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { StoryModel, type StoryModelOptions } from '#src/search/actors/model.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
+import { ACTOR_STORY_DEFAULTS, type ActorStory } from '#src/search/actors/story.ts';
 import { exploreStateGraph } from '#src/search/graph.ts';
+import type { StoryStep } from '#src/sim/story/steps.ts';
 
 export const SMALL_STORIES = readActorStories(shippedStoriesPath('small.yaml'));
 export const storiesOf = (file: string): ActorStory[] => readActorStories(`${import.meta.dirname}/${file}`);
@@ -63,3 +64,36 @@ export function essenceOf(object: KubeObject | undefined): string {
     ...conditions.sort(),
   ].join(' ');
 }
+
+/** Searches a story that has these fields, and returns its first finding as `rule: message`, or `holds`. */
+export async function searchStory(
+  fields: Partial<ActorStory>,
+  options: Partial<StoryModelOptions> = {},
+): Promise<{ result: string; states: number; model: StoryModel }> {
+  const model = await modelOf({ ...ACTOR_STORY_DEFAULTS, name: 'a test', lag: 0, ...fields }, options);
+  const { findings, isComplete, states } = await exploreStateGraph(model, { statesMax: 20_000 });
+  const { rule, message } = findings[0]?.broken ?? {};
+  return { result: rule === undefined ? (isComplete ? 'holds' : 'incomplete') : `${rule}: ${message}`, states, model };
+}
+
+/** Returns the workload `web`, with further fields of its spec, of its Pods and of their container. */
+export const workloadWith = ({ kind = 'Deployment', spec = {}, pod = {}, container = {} }): KubeObject =>
+  ({
+    apiVersion: 'apps/v1',
+    kind,
+    metadata: { name: 'web' },
+    spec: {
+      selector: { matchLabels: { app: 'web' } },
+      template: {
+        metadata: { labels: { app: 'web' } },
+        spec: { containers: [{ name: 'main', image: 'app:1', ...container }], ...pod },
+      },
+      ...spec,
+    },
+  }) as KubeObject;
+
+export const patchStep = (target: string, patch: object): StoryStep => ({
+  do: 'patch',
+  target,
+  patch: JSON.stringify(patch),
+});

@@ -1,0 +1,29 @@
+/** The nodes of a story, with the labels and the size of whole simulated nodes. */
+import type { Node } from '#src/api/objects/node.ts';
+import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
+import { type ActorStory, storyNodeName } from './story.ts';
+
+const NODE_SIZE = { cpu: '8', memory: '16Gi', 'ephemeral-storage': '100Gi', pods: '110' };
+/** The story of a reconciler also plays on a cluster, whose pretended nodes are large. */
+const RECONCILER_NODE_SIZE = { ...NODE_SIZE, cpu: '64', memory: '256Gi', pods: '250' };
+
+/** The labels that all nodes share. */
+export const PLATFORM_LABELS: Readonly<Record<string, string>> = {
+  'beta.kubernetes.io/arch': 'amd64',
+  'beta.kubernetes.io/os': 'linux',
+  'kubernetes.io/arch': 'amd64',
+  'kubernetes.io/os': 'linux',
+};
+
+export function buildStoryNodes({ nodes, reconciler }: ActorStory): Node[] {
+  const size = reconciler === undefined ? NODE_SIZE : RECONCILER_NODE_SIZE;
+  return Array.from({ length: nodes }, (_, index) => {
+    const name = storyNodeName(index);
+    return {
+      apiVersion: 'v1',
+      kind: 'Node',
+      metadata: { name, labels: { ...PLATFORM_LABELS, [HOSTNAME_LABEL]: name } },
+      status: { capacity: size, allocatable: size, conditions: [{ type: 'Ready', status: 'True' }] },
+    };
+  });
+}
