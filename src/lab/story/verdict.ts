@@ -32,6 +32,7 @@ export function decideStoryVerdict(story: ActorStory, outcome: StoryOutcome, too
       notes: [
         ...tally.notes,
         ...notes,
+        ...wrapList('not modelled:', [...tally.unmodelled].sort()),
         ...wrapList('waived:', story.waive),
         ...wrapList('no built-in check looks at:', [...new Set(unjudged.map(titleOfObject))]),
       ],

@@ -3,11 +3,19 @@ import type { KubeObject } from '#src/api/object.ts';
 import { broken, HOLDS } from '#src/sim/check.ts';
 import { CONVERGES, type StoryChecks, WAITS, WAKE_UPS } from './checks.ts';
 import { type GuaranteedKind, type StoryView, listNewlyRolledOut } from './guarantees.ts';
-import { LANE_KINDS, type LaneKind, type ObjectPool, type ObjectSlot, remembered } from './objects.ts';
+import {
+  LANE_KINDS,
+  type LaneKind,
+  type ObjectPool,
+  type ObjectSlot,
+  type ObjectVersion,
+  remembered,
+} from './objects.ts';
 import type { ActorsState, StateDraft } from './state.ts';
 import type { ActorStory } from './story.ts';
 import type { StorySurroundings } from './surroundings.ts';
 import type { StateJudgement, StoryAnswer, StoryTally } from './tally.ts';
+import { listUnmodelled } from './understood.ts';
 import type { StoryUser } from './user.ts';
 
 interface JudgeSetup {
@@ -33,6 +41,7 @@ export class StoryJudge {
   /** True once the objects of `setup` have come to rest. */
   isEstablished = false;
   readonly #setup: JudgeSetup;
+  readonly #examined = new Set<ObjectVersion>();
   readonly #judgements = new Map<string, StateJudgement>();
 
   constructor(setup: JudgeSetup) {
@@ -46,6 +55,7 @@ export class StoryJudge {
     if (ofReconciler?.length) key += JSON.stringify(ofReconciler);
     return remembered(this.#judgements, key, () => {
       const { story, checks, tally, user } = this.#setup;
+      this.#noteUnmodelled(state);
       const view = this.#viewOf(state, isQuiet);
       const woken =
         asleep === undefined ? HOLDS : broken(`${asleep} has something to write, but no change has woken its actor`);
@@ -64,6 +74,16 @@ export class StoryJudge {
       ];
       return tally.judge([...this.#explained(state, answers), ...checks.askInvariants(view, listObjects)]);
     });
+  }
+
+  /** Reads the store and not the story's text, so that the objects of controllers and reconcilers count too. */
+  #noteUnmodelled({ lanes }: ActorsState): void {
+    for (const { store } of lanes)
+      for (const version of store.versions) {
+        if (this.#examined.has(version)) continue;
+        this.#examined.add(version);
+        for (const name of listUnmodelled(version.object)) this.#setup.tally.unmodelled.add(name);
+      }
   }
 
   /** Adds what `kubectl describe pod` would tell to a finding that something does not end. */

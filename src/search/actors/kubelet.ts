@@ -20,7 +20,7 @@ import {
   type PodMachineEvent,
   podStepper,
 } from '#actors/pod/pod.ts';
-import { formatTime } from '#src/api/object.ts';
+import { formatTime, isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { assert } from '#src/base/fault.ts';
@@ -29,7 +29,7 @@ import { fnvText } from '#src/base/fnv1a.ts';
 export const KUBELET_MACHINES = { pod: podStepper, container: containerStepper };
 export type KubeletMachines = typeof KUBELET_MACHINES;
 
-/** What happens to a Pod on its node: it arrives or its back-off ends, its container exits with 0 or 1, or it is deleted. */
+/** What happens to a Pod on its node: it arrives, its back-off ends or a readiness gate changes, its container exits with 0 or 1, or it is deleted. */
 export type KubeletEvent = 'start' | 'finish' | 'crash' | 'stop';
 
 const SIGTERM_EXIT_CODE = 143;
@@ -61,12 +61,17 @@ export function podStatusAfter(
     podIP,
     podIPs: [{ ip: podIP }],
     startTime: pod.status?.startTime ?? now,
-    conditions: [{ type: 'Ready', status: ready ? 'True' : 'False', lastTransitionTime: now }],
+    conditions: [
+      { type: 'Ready', status: ready && areReadinessGatesOpen(pod) ? 'True' : 'False', lastTransitionTime: now },
+    ],
     containerStatuses: (pod.spec?.containers ?? []).map(({ name, image }) => {
       return { name, image, imageID: '', ready, restartCount: container.context.attempt, state };
     }),
   };
 }
+
+export const areReadinessGatesOpen = ({ spec, status }: Pod): boolean =>
+  (spec?.readinessGates ?? []).every(({ conditionType }) => isConditionTrue(status?.conditions, conditionType));
 
 class PodWorker {
   container: StateMachineSnapshot<ContainerMachineContext>;

@@ -10,7 +10,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodBeingDeleted, isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
 import { OUT_OF_SERVICE_TAINT } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
-import { type KubeletEvent, type KubeletMachines, podStatusAfter } from './kubelet.ts';
+import { areReadinessGatesOpen, type KubeletEvent, type KubeletMachines, podStatusAfter } from './kubelet.ts';
 import {
   LANE_KINDS,
   LANE_RESOURCES,
@@ -24,6 +24,7 @@ import {
   type PooledWrite,
   remembered,
 } from './objects.ts';
+import { findMissingPodSource } from './pod-sources.ts';
 import type { StoryScheduler } from './scheduler.ts';
 import type { ActorsState, StateDraft } from './state.ts';
 import { type ActorStep, type PossibleStep, processOf } from './steps.ts';
@@ -113,8 +114,11 @@ export class StorySurroundings {
       return;
     }
     if (isPodTerminal(pod) || !this.#nodeNames.has(node)) return;
-    if (pod.status?.containerStatuses?.[0]?.state?.running === undefined) return add('start', ['start']);
-    if (!isPodReady(pod)) return;
+    const container = pod.status?.containerStatuses?.[0];
+    if (container?.state?.running === undefined)
+      return findMissingPodSource(state, pod) === undefined ? add('start', ['start']) : undefined;
+    if (!container.ready) return;
+    if (isPodReady(pod) !== areReadinessGatesOpen(pod)) return add('start', ['start']);
     if (pod.spec?.restartPolicy !== 'Always') add('finish', ['finish']);
     if (faults.crashes < this.#story.faults.crashes) add('crash', ['crash'], 'crashes');
     if (faults.lostPods < this.#story.faults.lostPods) add('lose-pod', ['stop', 'remove'], 'lostPods');
@@ -122,8 +126,10 @@ export class StorySurroundings {
 
   #addBindings(state: StateDraft, version: ObjectVersion, steps: PossibleStep[]): void {
     const { slot } = version;
+    const canStart =
+      this.#story.pods !== 'stepwise' && findMissingPodSource(state, version.object as Pod) === undefined;
     this.#scheduler.place(state, version).nodes.forEach((node, nth) => {
-      const starts = this.#story.pods !== 'stepwise' && !(node in state.history.facts.lostNodes);
+      const starts = canStart && !(node in state.history.facts.lostNodes);
       steps.push({
         step: { do: starts ? 'start' : 'bind', of: slot.title, ...(nth > 0 && { nth }) },
         process: processOf(slot, 'surroundings'),
@@ -144,9 +150,12 @@ export class StorySurroundings {
   }
 
   #whyWaiting(state: ActorsState, version: ObjectVersion): string | undefined {
-    const node = (version.object as Pod).spec?.nodeName;
+    const pod = version.object as Pod;
+    const node = pod.spec?.nodeName;
     if (node === undefined) return this.#scheduler.place(state, version).why;
-    return this.#nodeNames.has(node) ? undefined : `there is no node ${node}`;
+    if (!this.#nodeNames.has(node)) return `there is no node ${node}`;
+    if (pod.status?.containerStatuses?.[0]?.state?.running === undefined) return findMissingPodSource(state, pod);
+    return areReadinessGatesOpen(pod) ? undefined : 'nothing sets the condition of its readiness gate';
   }
 
   /** Applies the writes of one step as one change, so that no cache sees the versions between them. */

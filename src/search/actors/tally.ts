@@ -32,6 +32,8 @@ export class StoryTally {
   /** The first violation of each accepted cause. */
   readonly accepted = new Map<string, GuaranteeViolation>();
   readonly models = new Set<string>();
+  /** What the stored objects have had, and the search ignores (understood.ts). */
+  readonly unmodelled = new Set<string>();
   /** Lines for the verdict about what the story has, and no run uses. */
   readonly notes = new Set<string>();
   /** The faults that a user's reconciler has had in some state. */

@@ -36,6 +36,7 @@ import type { StateDraft } from './state.ts';
 import type { StoryStore } from './store.ts';
 import { type ActorStory, describeUserStep, storyFault } from './story.ts';
 import type { StorySurroundings } from './surroundings.ts';
+import { STORED_ONLY_KINDS } from './understood.ts';
 
 /** The kinds that a story may bring, each with the kinds that its controller adds. */
 const STORY_KINDS: Readonly<Record<string, readonly LaneKind[]>> = {
@@ -89,11 +90,28 @@ export function controlledKindsOf(story: ActorStory): Set<LaneKind> {
     const { kind = '', metadata } = object;
     if (Object.hasOwn(FIXED_KINDS, kind) || definitionOf(object, story) !== undefined) return [];
     if (Object.hasOwn(STORY_KINDS, kind)) return STORY_KINDS[kind]!;
-    const known = Object.keys({ ...STORY_KINDS, ...FIXED_KINDS }).join(', ');
+    if (STORED_ONLY_KINDS.has(kind)) return [];
+    const known = [...Object.keys({ ...STORY_KINDS, ...FIXED_KINDS }), ...STORED_ONLY_KINDS].join(', ');
     throw storyFault(story, `${kind}/${metadata?.name} is of a kind that this world lacks; it has ${known}`);
   });
+  refuseWaitsForUnwritten(story);
   const concernsNodes = story.steps.some((step) => 'target' in step && step.target.startsWith('Node/'));
   return new Set([...kinds, ...(story.faults.lostNodes > 0 || concernsNodes ? ['Node' as const] : [])]);
+}
+
+/** Such a wait would never end here, and would look like a counterexample. */
+function refuseWaitsForUnwritten(story: ActorStory): void {
+  for (const step of story.steps) {
+    if (step.do !== 'wait') continue;
+    const isUnwritten = /^(?:PersistentVolumeClaim|Ingress|PodDisruptionBudget)\//.test(step.target)
+      ? step.until.includes('"status"')
+      : /"(?:Unschedulable|loadBalancer|ContainersReady|Initialized)"/.test(step.until);
+    if (isUnwritten)
+      throw storyFault(
+        story,
+        `the search does not write the status that the wait for ${step.target} needs; --target simulator takes that`,
+      );
+  }
 }
 
 interface UserSetup {
@@ -256,7 +274,9 @@ export class StoryUser {
         });
       const asked = this.asked[draft.history.facts.told]!.get(slot) ?? [];
       try {
-        return pool.write(patchOf(slot, patchOfStep(step, [...asked, draft.stored(slot)!.object])));
+        const write = patchOf(slot, patchOfStep(step, [...asked, draft.stored(slot)!.object]));
+        const subresource = step.do === 'patch' ? step.subresource : undefined;
+        return pool.write(subresource === undefined ? write : ({ ...write, subresource } as Write));
       } catch (error) {
         throw storyFault(story, `${place}: ${errorMessageOf(error)}`);
       }

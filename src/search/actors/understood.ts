@@ -1,0 +1,68 @@
+/**
+ * The fields that the models of the search understand: they act on them, or the field cannot change whether a Pod is
+ * placed, starts or is ready. The verdict names every other field, so one that the API gains is named until it is listed.
+ */
+import { findCondition, type KubeObject } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { Service } from '#src/api/objects/service.ts';
+
+const setOf = (...lines: string[]): ReadonlySet<string> => new Set(lines.join(' ').split(' '));
+
+const POD_FIELDS = setOf(
+  'affinity nodeName nodeSelector overhead preemptionPolicy priority priorityClassName resources schedulerName',
+  'schedulingGates tolerations topologySpreadConstraints hostNetwork containers readinessGates restartPolicy volumes',
+  'automountServiceAccountToken serviceAccount serviceAccountName terminationGracePeriodSeconds',
+  'dnsConfig dnsPolicy enableServiceLinks hostAliases hostname imagePullSecrets subdomain',
+);
+const CONTAINER_FIELDS = setOf(
+  'name image imagePullPolicy command args workingDir env envFrom ports resources volumeMounts',
+  'stdin stdinOnce tty terminationMessagePath terminationMessagePolicy',
+);
+const VOLUME_FIELDS = setOf('name configMap downwardAPI emptyDir persistentVolumeClaim projected secret');
+const PROJECTION_FIELDS = setOf('configMap downwardAPI secret serviceAccountToken');
+const VARIABLE_FIELDS = setOf('configMapKeyRef fieldRef resourceFieldRef secretKeyRef');
+const SERVICE_FIELDS = setOf(
+  'selector ports type clusterIP clusterIPs externalName ipFamilies ipFamilyPolicy publishNotReadyAddresses',
+  'externalTrafficPolicy internalTrafficPolicy sessionAffinity sessionAffinityConfig',
+);
+const CLAIM_FIELDS = setOf('accessModes resources volumeMode');
+
+/** The kinds that a story may bring although they only are stored. None of them changes a workload or a Pod's status. */
+export const STORED_ONLY_KINDS = setOf(
+  'Role RoleBinding ClusterRole ClusterRoleBinding Ingress IngressClass NetworkPolicy PodDisruptionBudget StorageClass',
+);
+
+/** Returns the names of what a stored object has, and the search ignores. */
+export function listUnmodelled(object: KubeObject): string[] {
+  const { kind = '', apiVersion, spec } = object as KubeObject & { spec?: object };
+  if (STORED_ONLY_KINDS.has(kind)) return [`the effect of ${kind}`];
+  if (apiVersion !== 'v1') return [];
+  if (kind === 'Pod') return listOfPod(object as Pod);
+  if (kind === 'PersistentVolumeClaim') return ['the binding of claims', ...othersOf('claim', spec, CLAIM_FIELDS)];
+  if (kind !== 'Service') return [];
+  const isBalanced = (object as Service).spec?.type === 'LoadBalancer';
+  return [...othersOf('Service', spec, SERVICE_FIELDS), ...(isBalanced ? ["a load balancer's address"] : [])];
+}
+
+function listOfPod({ spec, status }: Pod): string[] {
+  const { containers = [], volumes = [], nodeName } = spec ?? {};
+  const isPinned = nodeName !== undefined && findCondition(status?.conditions, 'PodScheduled') === undefined;
+  return [
+    ...othersOf('Pod', spec, POD_FIELDS),
+    ...(isPinned ? ["the kubelet's admission of a Pod with nodeName"] : []),
+    ...containers.flatMap((one) => othersOf('container', one, CONTAINER_FIELDS)),
+    ...containers.flatMap(({ env = [] }) => env.flatMap((one) => othersOf('env', one.valueFrom, VARIABLE_FIELDS))),
+    ...volumes.flatMap((one) => othersOf('volume', one, VOLUME_FIELDS)),
+    ...volumes
+      .flatMap((one) => one.projected?.sources ?? [])
+      .flatMap((one) => othersOf('volume', one, PROJECTION_FIELDS)),
+  ];
+}
+
+function othersOf(owner: string, fields: object | undefined, understood: ReadonlySet<string>): string[] {
+  // The API's defaults include empty values, such as `securityContext: {}`.
+  const isEmpty = (value: unknown): boolean => typeof value === 'object' && Object.keys(value ?? {}).length === 0;
+  return Object.entries(fields ?? {}).flatMap(([name, value]) =>
+    understood.has(name) || isEmpty(value) ? [] : `${owner}.${name}`,
+  );
+}
