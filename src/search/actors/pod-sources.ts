@@ -61,7 +61,9 @@ function sourcesOf({ spec, status }: Pod): Source[] {
       add('Secret', secretRef);
     }
   }
-  const volumes = isRestart ? [] : (spec?.volumes ?? []);
+  // A volume that no container uses does not hold the Pod up.
+  const used = containers.flatMap(({ volumeMounts = [], volumeDevices = [] }) => [...volumeMounts, ...volumeDevices]);
+  const volumes = isRestart ? [] : (spec?.volumes ?? []).filter(({ name }) => used.some((one) => one.name === name));
   for (const { configMap, secret, projected, persistentVolumeClaim: claim } of volumes) {
     add('ConfigMap', configMap);
     add('Secret', secret && { ...secret, name: secret.secretName });

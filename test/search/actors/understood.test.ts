@@ -33,6 +33,11 @@ for (const [name, fields, source] of NEEDS)
     t.is((await searchStory({ steps: steps.toReversed() })).result, 'holds');
   });
 
+test.serial('a missing source of a volume that no container uses stops nothing', async (t) => {
+  const { pod } = mounting({ secret: { secretName: 'a' } });
+  t.is((await searchStory({ setup: [workloadWith({ pod })] })).result, 'holds');
+});
+
 test.serial('a missing key stops a Pod, unless it is optional', async (t) => {
   const resultOf = async (optional: boolean) =>
     (await searchStory({ setup: [SECRET, workloadWith(variable({ name: 'a', key: 'other', optional }))] })).result;
