@@ -14,6 +14,7 @@ import type { ActorIntent } from '#actors/plan.ts';
 import { replicaSetController } from '#actors/replicaset/replica-sets.ts';
 import { serviceController } from '#actors/service/services.ts';
 import { statefulSetController } from '#actors/statefulset/stateful-sets.ts';
+import { volumeClaimController } from '#actors/volume-claim/volume-claims.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { labelMapMatcher } from '#src/api/selectors.ts';
@@ -44,6 +45,8 @@ const CONTROLLERS: Partial<Record<LaneKind, (context: ControllerContext, health:
   Deployment: () => deploymentController,
   ReplicaSet: () => replicaSetController,
   StatefulSet: () => statefulSetController,
+  // It finds no volume here, so it only protects and releases claims. scheduler.ts takes every claim for bound.
+  PersistentVolumeClaim: () => volumeClaimController,
   Job: () => jobController,
   Service: () => serviceController,
 };
@@ -97,6 +100,7 @@ export class StoryControllers {
       informers: createInformers({ ...ports, cache: { whole: view, metadata: view } as unknown as ServerCache }, [
         ...statefulSetController.reads,
         ...jobController.reads,
+        ...volumeClaimController.reads,
       ]),
       write: (term, write) => this.#run!.write!(term, write),
       recorder: () => ({ record: () => undefined }) as unknown as ReturnType<ControllerContext['recorder']>,

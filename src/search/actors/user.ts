@@ -2,6 +2,7 @@
 import { findKindByName } from '#src/api/kinds.ts';
 import { type KubeObject, deepEqual } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
+import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { computeApplyPatch } from '#src/api/patch/apply-patch.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
@@ -45,6 +46,7 @@ const STORY_KINDS: Readonly<Record<string, readonly LaneKind[]>> = {
   StatefulSet: ['StatefulSet'],
   Job: ['Job'],
   Service: ['Service'],
+  PersistentVolumeClaim: ['PersistentVolumeClaim'],
   Pod: [],
   ConfigMap: [],
   Secret: [],
@@ -78,7 +80,8 @@ const PASSIVE_KINDS =
 
 /** Returns false for a built-in kind on which a real cluster would act, while this world only stores it. */
 export const isKindControlled = (kind: string, story: ActorStory): boolean =>
-  Object.hasOwn(STORY_KINDS, kind) ||
+  // A claim is released here, but never bound.
+  (Object.hasOwn(STORY_KINDS, kind) && kind !== 'PersistentVolumeClaim') ||
   PASSIVE_KINDS.test(kind) ||
   definitionsOf(story).some(({ names }) => names.kind === kind);
 
@@ -89,6 +92,8 @@ export function controlledKindsOf(story: ActorStory): Set<LaneKind> {
   const kinds = manifestsOfStory(story).flatMap((object) => {
     const { kind = '', metadata } = object;
     if (Object.hasOwn(FIXED_KINDS, kind) || definitionOf(object, story) !== undefined) return [];
+    if (kind === 'StatefulSet' && (object as StatefulSet).spec?.volumeClaimTemplates !== undefined)
+      return ['StatefulSet', 'PersistentVolumeClaim'] as const;
     if (Object.hasOwn(STORY_KINDS, kind)) return STORY_KINDS[kind]!;
     if (STORED_ONLY_KINDS.has(kind)) return [];
     const known = [...Object.keys({ ...STORY_KINDS, ...FIXED_KINDS }), ...STORED_ONLY_KINDS].join(', ');
