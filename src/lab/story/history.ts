@@ -164,6 +164,11 @@ export class StoryWalk {
       : spec?.restartPolicy === 'Always';
     if (isServingPod(before) && (isDeleted || !isServingPod(after)) && isTakenAway)
       this.#note({ disturbed: disturbed + 1 });
+    if (before.metadata.deletionTimestamp === undefined && after?.metadata.deletionTimestamp !== undefined) {
+      const { deletionTimestamp, deletionGracePeriodSeconds = 0 } = after.metadata;
+      // Only `minReadySeconds` reads the time here, and needs that of the last deletion.
+      this.#note({ nowMs: Date.parse(deletionTimestamp) - 1000 * Number(deletionGracePeriodSeconds) });
+    }
     if (after?.status?.phase === 'Succeeded' && before.status?.phase !== 'Succeeded') this.#passSuccess(after);
     const node = this.objects.get(keyOf({ kind: 'Node', metadata: { name: nodeName } })) as Node | undefined;
     const isVouchedOff =

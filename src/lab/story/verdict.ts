@@ -1,7 +1,7 @@
 /** The verdict on a story of Kontiki's own controllers, from any of its engines. Pure. */
 import { decideVerdict, type LabEvidence, type LabVerdict } from '#src/lab/verdict/verdict.ts';
 import { wrapList } from '#src/lab/verdict/text.ts';
-import { STORY_GUARANTEES } from '#src/search/actors/guarantees.ts';
+import { STORY_GUARANTEES } from '#src/search/actors/checks.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
 import type { StoryTally } from '#src/search/actors/tally.ts';
 import { manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';

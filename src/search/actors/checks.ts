@@ -3,10 +3,12 @@ import type { KubeObject } from '#src/api/object.ts';
 import { broken } from '#src/sim/check.ts';
 import { askInvariant, invariantsOfModule, type StoryInvariant } from '#src/sim/story/invariants.ts';
 import { manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
-import { STORY_GUARANTEES, type StoryView } from './guarantees.ts';
+import { FIELD_GUARANTEES } from './field-guarantees.ts';
+import { type StoryView, WORKLOAD_GUARANTEES } from './guarantees.ts';
 import { type ActorStory, storyFault } from './story.ts';
 import type { StoryAnswer, StoryTally } from './tally.ts';
 
+export const STORY_GUARANTEES = [...WORKLOAD_GUARANTEES, ...FIELD_GUARANTEES];
 /** The guarantee that every fair run ends, and in what was asked for. */
 export const CONVERGES = 'converges';
 /** The guarantee that an actor with something to do has been woken. */
@@ -48,9 +50,10 @@ export class StoryChecks {
 
   askGuarantees(view: StoryView): StoryAnswer[] {
     return STORY_GUARANTEES.flatMap((one) =>
-      view.all(one.kind).map((object) => {
-        const title = titleOfObject(object);
+      view.all(one.kind).flatMap((object) => {
         const answer = one.check(object, view);
+        if (answer === undefined) return [];
+        const title = titleOfObject(object);
         // A generated name differs between runs and engines, so it cannot be part of a cause.
         const subject = this.#named.has(title) ? title : undefined;
         return { rule: one.name, subject, answer: answer.is === 'broken' ? broken(`${title} ${answer.why}`) : answer };

@@ -64,6 +64,8 @@ export interface StoryControllersSetup {
   readonly machines: ControllerContext['machines'];
   /** Changes what a controller observes or is woken by, to plant a bug. */
   readonly plant?: ((kind: ActorKind<ActorIntent>) => ActorKind<ActorIntent> & { ignores?: LaneKind }) | undefined;
+  /** Changes the objects that the controllers read, to plant a bug. */
+  readonly misread?: ((object: KubeObject) => KubeObject) | undefined;
 }
 
 const askTime: StateQuestion<number> = ({ history }) => history.facts.nowMs;
@@ -74,11 +76,13 @@ export class StoryControllers {
   readonly #pool: ObjectPool;
   readonly #handlers = LANE_KINDS.map((): ChangeHandler<KubeObject>[] => []);
   readonly #selections = new Map<string, StateQuestion<ObjectTable>>();
+  readonly #read: (version: ObjectVersion) => KubeObject;
   #run: ControllerRun | undefined;
   #woken = new Set<ObjectSlot>();
   #changing: string | undefined;
 
-  constructor(pool: ObjectPool, { kinds, machines, plant }: StoryControllersSetup) {
+  constructor(pool: ObjectPool, { kinds, machines, plant, misread }: StoryControllersSetup) {
+    this.#read = ({ object }) => misread?.(object) ?? object;
     this.#pool = pool;
     const clock = standingClock(
       () => (this.#run === undefined ? STORY_EPOCH_MS : this.#ask(askTime)),
@@ -154,13 +158,14 @@ export class StoryControllers {
           );
         };
       });
-      return this.#ask(question).versions.map(({ object }) => object);
+      return this.#ask(question).versions.map(this.#read);
     };
     const informer: Partial<Informer<KubeObject>> = {
       get: (namespace, name) => {
         if (lane < 0) return undefined;
         const slot = this.#pool.slot(lane, namespace, name);
-        return this.#ask(({ lanes }) => lanes[lane]!.cache.get(slot))?.object;
+        const version = this.#ask(({ lanes }) => lanes[lane]!.cache.get(slot));
+        return version && this.#read(version);
       },
       list: () => select('all', () => true),
       byIndex: (index, key) => select(`${index} ${key}`, (object) => indices[index]!(object).includes(key)),

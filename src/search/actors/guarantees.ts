@@ -4,6 +4,7 @@
  *
  * A controller cannot know of an edit that its cache has not seen. So after several edits, a limit is the most generous
  * among all that the user has asked for so far.
+ * Read next: field-guarantees.ts.
  */
 import { controllerOf, deepEqual, findCondition, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Job } from '#src/api/objects/jobs.ts';
@@ -33,16 +34,17 @@ export interface StoryView {
   isEstablished(object: KubeObject): boolean;
 }
 
-interface Guarantee {
+export interface Guarantee {
   readonly name: string;
   readonly kind: GuaranteedKind;
-  check(object: KubeObject, view: StoryView): CheckAnswer;
+  /** Returns undefined if the object does not use the field that this is about. The verdict then does not list it. */
+  check(object: KubeObject, view: StoryView): CheckAnswer | undefined;
 }
 
-const guarantee = <T extends KubeObject>(
+export const guarantee = <T extends KubeObject>(
   name: string,
   kind: GuaranteedKind,
-  check: (object: T, view: StoryView) => CheckAnswer,
+  check: (object: T, view: StoryView) => CheckAnswer | undefined,
 ): Guarantee => ({ name, kind, check: (object, view) => check(object as T, view) });
 
 /** Wraps a check of what the user has asked for, which must hold once all is quiet. */
@@ -57,11 +59,11 @@ const whenQuiet =
 export const NOT_AT_REST = notApplicable('it never came to rest');
 /** Nodes are always there, so this is the reason for `converges` only if no workload gives one. */
 export const NO_LOST_NODE = notApplicable('no workload is at rest, and no node was lost');
-const DISTURBED = notApplicable('a Pod was lost');
+export const DISTURBED = notApplicable('a Pod was lost');
 const NOT_DONE = notApplicable('it never said that it was done');
 const WAITS_FOR_POD = notApplicable('it waits for a Pod that is lost or never ready');
 
-export const STORY_GUARANTEES: readonly Guarantee[] = [
+export const WORKLOAD_GUARANTEES: readonly Guarantee[] = [
   guarantee('maxSurge', 'Deployment', unlessBlind(checkSurge)),
   guarantee('maxUnavailable', 'Deployment', unlessBlind(checkDeploymentAvailability)),
   guarantee('maxUnavailable', 'StatefulSet', unlessBlind(checkStatefulSetAvailability)),
@@ -86,24 +88,24 @@ export const STORY_GUARANTEES: readonly Guarantee[] = [
 /** Kubernetes' default for --node-monitor-grace-period before 1.32, which Kontiki keeps. */
 const NODE_GRACE_SECONDS = 40;
 
-const hasEnded = ({ status }: Pod): boolean => status?.phase === 'Succeeded' || status?.phase === 'Failed';
-const isLive = (pod: Pod): boolean => !hasEnded(pod) && pod.metadata.deletionTimestamp === undefined;
+export const hasEnded = ({ status }: Pod): boolean => status?.phase === 'Succeeded' || status?.phase === 'Failed';
+export const isLive = (pod: Pod): boolean => !hasEnded(pod) && pod.metadata.deletionTimestamp === undefined;
 export const isServingPod = (pod: Pod): boolean => isLive(pod) && isConditionTrue(pod.status?.conditions, 'Ready');
 const isOnLostNode = (pod: Pod, { facts }: StoryView): boolean => (pod.spec?.nodeName ?? '') in facts.lostNodes;
-const replicasOf = (object: Deployment | ReplicaSet | StatefulSet | undefined): number =>
+export const replicasOf = (object: Deployment | ReplicaSet | StatefulSet | undefined): number =>
   object === undefined ? 0 : (object.spec?.replicas ?? 1);
-const countPods = (count: number, what = ''): string => `${count} ${what}${count === 1 ? 'Pod' : 'Pods'}`;
+export const countPods = (count: number, what = ''): string => `${count} ${what}${count === 1 ? 'Pod' : 'Pods'}`;
 
 const ownedBy = <T extends KubeObject>(owner: KubeObject, objects: readonly T[]): T[] =>
   objects.filter((object) => controllerOf(object)?.uid === owner.metadata?.uid);
 
-const podsOf = (owner: KubeObject, view: StoryView): Pod[] =>
+export const podsOf = (owner: KubeObject, view: StoryView): Pod[] =>
   owner.kind === 'Deployment'
     ? ownedBy(owner, view.all('ReplicaSet')).flatMap((set) => podsOf(set, view))
     : ownedBy(owner, view.all<Pod>('Pod'));
 
 /** Returns true if the Pod has the labels, annotations and programs of its owner's present template. */
-function isCurrent(pod: Pod, { spec }: Deployment | StatefulSet): boolean {
+export function isCurrent(pod: Pod, { spec }: Deployment | StatefulSet): boolean {
   const { metadata, spec: wanted } = spec?.template ?? {};
   const programs = (of: Pod['spec']) =>
     of?.containers.map(({ image, command, args, env }) => [image, command, args, env]);
@@ -130,7 +132,7 @@ function limitsOf(deployment: Deployment | undefined): { most: number; fewest: n
  * A controller whose answer was lost does not know what it has done until its cache shows that. It repeats the same
  * writes, which is harmless. But if the user has meanwhile asked for something else, it reports and decides without them.
  */
-function mayActBlindly(owner: KubeObject, view: StoryView): boolean {
+export function mayActBlindly(owner: KubeObject, view: StoryView): boolean {
   const requests = view.asked(owner).length - (view.isEstablished(owner) ? 1 : 0);
   return view.facts.faults.lostAnswers > 0 && requests > 1;
 }
@@ -162,14 +164,21 @@ function checkAvailability(owner: KubeObject, view: StoryView, fewest: number): 
 }
 
 function checkDeploymentAvailability(deployment: Deployment, view: StoryView): CheckAnswer {
-  return checkAvailability(deployment, view, Math.min(...view.asked(deployment).map((one) => limitsOf(one).fewest)));
+  return checkAvailability(deployment, view, fewestPodsOfDeployment(deployment, view));
 }
 
+export const fewestPodsOfDeployment = (deployment: Deployment, view: StoryView): number =>
+  Math.min(...view.asked(deployment).map((one) => limitsOf(one).fewest));
+
 function checkStatefulSetAvailability(set: StatefulSet, view: StoryView): CheckAnswer {
+  return checkAvailability(set, view, fewestPodsOfStatefulSet(set, view));
+}
+
+export function fewestPodsOfStatefulSet(set: StatefulSet, view: StoryView): number {
   const fewestOf = (one: StatefulSet | undefined): number =>
     replicasOf(one) -
     resolve(one?.spec?.updateStrategy?.rollingUpdate?.maxUnavailable ?? 1, replicasOf(one), Math.ceil);
-  return checkAvailability(set, view, Math.min(...view.asked(set).map(fewestOf)));
+  return Math.min(...view.asked(set).map(fewestOf));
 }
 
 function checkRecreate(deployment: Deployment, view: StoryView): CheckAnswer {

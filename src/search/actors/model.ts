@@ -149,7 +149,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       store,
       settle,
       isReduced,
-      controllers: new StoryControllers(pool, { kinds, machines, plant: bug?.plant }),
+      controllers: new StoryControllers(pool, { kinds, machines, plant: bug?.plant, misread: bug?.misread }),
       safeguards: hostSafeguardsWithout([...story.without, ...(bug?.without ?? [])]),
       faults: story.faults,
       lag: story.reconciler === undefined ? (story.lag ?? Infinity) : 0,

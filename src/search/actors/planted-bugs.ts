@@ -19,6 +19,7 @@ export interface PlantedActorBug {
   /** Guards and actions, as a story's `lifecycle` module exports them. */
   readonly lifecycle?: object;
   readonly plant?: StoryControllersSetup['plant'];
+  readonly misread?: StoryControllersSetup['misread'];
   readonly kubelet?: Partial<KubeletMachines>;
 }
 
