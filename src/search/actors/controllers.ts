@@ -14,6 +14,7 @@ import type { ActorIntent } from '#actors/plan.ts';
 import { replicaSetController } from '#actors/replicaset/replica-sets.ts';
 import { serviceController } from '#actors/service/services.ts';
 import { statefulSetController } from '#actors/statefulset/stateful-sets.ts';
+import { volumeClaimController } from '#actors/volume-claim/volume-claims.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { labelMapMatcher } from '#src/api/selectors.ts';
@@ -24,7 +25,7 @@ import type { ChangeHandler, IndexFunction } from '#src/client/object-copy.ts';
 import { createSimLog } from '#src/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import type { Questioning, StateQuestion } from './answers.ts';
-import { STORY_EPOCH_MS } from './history.ts';
+import { keyOfNodeTaint, STORY_EPOCH_MS } from './history.ts';
 import {
   LANE_KINDS,
   type LaneKind,
@@ -44,6 +45,8 @@ const CONTROLLERS: Partial<Record<LaneKind, (context: ControllerContext, health:
   Deployment: () => deploymentController,
   ReplicaSet: () => replicaSetController,
   StatefulSet: () => statefulSetController,
+  // It finds no volume here, so it only protects and releases claims. scheduler.ts takes every claim for bound.
+  PersistentVolumeClaim: () => volumeClaimController,
   Job: () => jobController,
   Service: () => serviceController,
 };
@@ -61,6 +64,8 @@ export interface StoryControllersSetup {
   readonly machines: ControllerContext['machines'];
   /** Changes what a controller observes or is woken by, to plant a bug. */
   readonly plant?: ((kind: ActorKind<ActorIntent>) => ActorKind<ActorIntent> & { ignores?: LaneKind }) | undefined;
+  /** Changes the objects that the controllers read, to plant a bug. */
+  readonly misread?: ((object: KubeObject) => KubeObject) | undefined;
 }
 
 const askTime: StateQuestion<number> = ({ history }) => history.facts.nowMs;
@@ -71,11 +76,13 @@ export class StoryControllers {
   readonly #pool: ObjectPool;
   readonly #handlers = LANE_KINDS.map((): ChangeHandler<KubeObject>[] => []);
   readonly #selections = new Map<string, StateQuestion<ObjectTable>>();
+  readonly #read: (version: ObjectVersion) => KubeObject;
   #run: ControllerRun | undefined;
   #woken = new Set<ObjectSlot>();
   #changing: string | undefined;
 
-  constructor(pool: ObjectPool, { kinds, machines, plant }: StoryControllersSetup) {
+  constructor(pool: ObjectPool, { kinds, machines, plant, misread }: StoryControllersSetup) {
+    this.#read = ({ object }) => misread?.(object) ?? object;
     this.#pool = pool;
     const clock = standingClock(
       () => (this.#run === undefined ? STORY_EPOCH_MS : this.#ask(askTime)),
@@ -97,6 +104,7 @@ export class StoryControllers {
       informers: createInformers({ ...ports, cache: { whole: view, metadata: view } as unknown as ServerCache }, [
         ...statefulSetController.reads,
         ...jobController.reads,
+        ...volumeClaimController.reads,
       ]),
       write: (term, write) => this.#run!.write!(term, write),
       recorder: () => ({ record: () => undefined }) as unknown as ReturnType<ControllerContext['recorder']>,
@@ -150,13 +158,14 @@ export class StoryControllers {
           );
         };
       });
-      return this.#ask(question).versions.map(({ object }) => object);
+      return this.#ask(question).versions.map(this.#read);
     };
     const informer: Partial<Informer<KubeObject>> = {
       get: (namespace, name) => {
         if (lane < 0) return undefined;
         const slot = this.#pool.slot(lane, namespace, name);
-        return this.#ask(({ lanes }) => lanes[lane]!.cache.get(slot))?.object;
+        const version = this.#ask(({ lanes }) => lanes[lane]!.cache.get(slot));
+        return version && this.#read(version);
       },
       list: () => select('all', () => true),
       byIndex: (index, key) => select(`${index} ${key}`, (object) => indices[index]!(object).includes(key)),
@@ -180,17 +189,27 @@ export class StoryControllers {
    */
   #nodeHealth(): NodeHealth {
     const ignore = (): undefined => undefined;
-    const sinceMs = (atMs: number | undefined, { nowMs, electedMs }: { nowMs: number; electedMs: number }): number =>
-      atMs === undefined ? 0 : nowMs - Math.max(atMs, electedMs);
+    const sinceMs = (atMs: number, { nowMs, electedMs }: { nowMs: number; electedMs: number }): number =>
+      nowMs - Math.max(atMs, electedMs);
     return {
       get unwell() {
         return new Set<string>();
       },
-      silentMs: (name) => this.#ask(({ history: { facts } }) => sinceMs(facts.lostNodes[name], facts)),
+      // A live node's next heartbeat always comes in time, so its grace period never ends. With a silence of 0, that timer
+      // would fire and start again forever. It cannot be dropped afterwards, since an actor has only one timer for the
+      // earliest of its delays, and that of a toleration would be lost with it.
+      silentMs: (name) =>
+        this.#ask(({ history: { facts } }) =>
+          name in facts.lostNodes ? sinceMs(facts.lostNodes[name]!, facts) : -Infinity,
+        ),
       isUnheard: (name) =>
         this.#ask(({ history: { facts } }) => (facts.lostNodes[name] ?? Infinity) <= facts.electedMs),
-      taintedMs: (_, { timeAdded }) =>
-        this.#ask(({ history: { facts } }) => sinceMs(Date.parse(timeAdded ?? '') || STORY_EPOCH_MS, facts)),
+      taintedMs: ({ metadata: { name = '' } }, taint) =>
+        this.#ask(({ history: { facts } }) => {
+          // The controller dates its own taints. A user's taint has no date, or one that the leader does not go by.
+          const ownMs = Date.parse(taint.timeAdded ?? '') || STORY_EPOCH_MS;
+          return sinceMs(facts.taintedAtMs[keyOfNodeTaint(name, taint)] ?? ownMs, facts);
+        }),
       turnOf: () => ({ isAloneSilent: false, waitMs: 0 }),
       reset: ignore,
       forget: ignore,

@@ -1,18 +1,28 @@
 /** Judges the states of one story by the built-in guarantees and by the invariants of a user's module. */
 import type { KubeObject } from '#src/api/object.ts';
 import { broken, HOLDS } from '#src/sim/check.ts';
-import { type StoryChecks, WAITS, WAKE_UPS } from './checks.ts';
+import { CONVERGES, type StoryChecks, WAITS, WAKE_UPS } from './checks.ts';
 import { type GuaranteedKind, type StoryView, listNewlyRolledOut } from './guarantees.ts';
-import { LANE_KINDS, type LaneKind, type ObjectPool, type ObjectSlot, remembered } from './objects.ts';
+import {
+  LANE_KINDS,
+  type LaneKind,
+  type ObjectPool,
+  type ObjectSlot,
+  type ObjectVersion,
+  remembered,
+} from './objects.ts';
 import type { ActorsState, StateDraft } from './state.ts';
 import type { ActorStory } from './story.ts';
+import type { StorySurroundings } from './surroundings.ts';
 import type { StateJudgement, StoryAnswer, StoryTally } from './tally.ts';
+import { listUnmodelled } from './understood.ts';
 import type { StoryUser } from './user.ts';
 
 interface JudgeSetup {
   readonly story: ActorStory;
   readonly pool: ObjectPool;
   readonly user: StoryUser;
+  readonly surroundings: StorySurroundings;
   readonly checks: StoryChecks;
   readonly tally: StoryTally;
 }
@@ -31,6 +41,7 @@ export class StoryJudge {
   /** True once the objects of `setup` have come to rest. */
   isEstablished = false;
   readonly #setup: JudgeSetup;
+  readonly #examined = new Set<ObjectVersion>();
   readonly #judgements = new Map<string, StateJudgement>();
 
   constructor(setup: JudgeSetup) {
@@ -44,6 +55,7 @@ export class StoryJudge {
     if (ofReconciler?.length) key += JSON.stringify(ofReconciler);
     return remembered(this.#judgements, key, () => {
       const { story, checks, tally, user } = this.#setup;
+      this.#noteUnmodelled(state);
       const view = this.#viewOf(state, isQuiet);
       const woken =
         asleep === undefined ? HOLDS : broken(`${asleep} has something to write, but no change has woken its actor`);
@@ -51,7 +63,7 @@ export class StoryJudge {
         ? [...ofReconciler]
         : [...(isIdle ? [{ rule: WAKE_UPS, answer: woken }] : []), ...checks.askGuarantees(view)];
       // The rest describes the story. While `setup` is being created, there is no ready Pod yet, for example.
-      if (!this.isEstablished) return tally.judge(answers);
+      if (!this.isEstablished) return tally.judge(this.#explained(state, answers));
       if (isQuiet && story.steps.some((step) => step.do === 'wait')) {
         const lack = user.waitOf(state)?.lack;
         answers.push({ rule: WAITS, answer: lack === undefined ? HOLDS : broken(`${lack}, and nothing more happens`) });
@@ -60,7 +72,26 @@ export class StoryJudge {
         ...state.lanes.flatMap(({ store }) => store.versions.map(({ object }) => object)),
         ...(ofReconciler ? [] : user.fixed),
       ];
-      return tally.judge([...answers, ...checks.askInvariants(view, listObjects)]);
+      return tally.judge([...this.#explained(state, answers), ...checks.askInvariants(view, listObjects)]);
+    });
+  }
+
+  /** Reads the store and not the story's text, so that the objects of controllers and reconcilers count too. */
+  #noteUnmodelled({ lanes }: ActorsState): void {
+    for (const { store } of lanes)
+      for (const version of store.versions) {
+        if (this.#examined.has(version)) continue;
+        this.#examined.add(version);
+        for (const name of listUnmodelled(version.object)) this.#setup.tally.unmodelled.add(name);
+      }
+  }
+
+  /** Adds what `kubectl describe pod` would tell to a finding that something does not end. */
+  #explained(state: ActorsState, answers: readonly StoryAnswer[]): StoryAnswer[] {
+    return answers.map((one) => {
+      if (one.answer.is !== 'broken' || ![CONVERGES, WAITS].includes(one.rule)) return one;
+      const why = this.#setup.surroundings.explainWaitingPod(state);
+      return why === undefined ? one : { ...one, answer: broken(`${one.answer.why}; ${why}`) };
     });
   }
 

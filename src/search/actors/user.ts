@@ -1,6 +1,8 @@
 /** Turns the objects and steps of a story into writes, as kubectl would send them. */
 import { findKindByName } from '#src/api/kinds.ts';
 import { type KubeObject, deepEqual } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { computeApplyPatch } from '#src/api/patch/apply-patch.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
@@ -19,6 +21,8 @@ import {
   manifestWithNulls,
   withoutServerFields,
 } from '#src/sim/story/steps.ts';
+import { keyOfNodeTaint } from './history.ts';
+import { buildStoryNodes } from './nodes.ts';
 import {
   type LaneKind,
   NODE_LANE,
@@ -31,8 +35,9 @@ import {
 } from './objects.ts';
 import type { StateDraft } from './state.ts';
 import type { StoryStore } from './store.ts';
-import { type ActorStory, describeUserStep, storyNodeName, storyFault } from './story.ts';
+import { type ActorStory, describeUserStep, storyFault } from './story.ts';
 import type { StorySurroundings } from './surroundings.ts';
+import { STORED_ONLY_KINDS } from './understood.ts';
 
 /** The kinds that a story may bring, each with the kinds that its controller adds. */
 const STORY_KINDS: Readonly<Record<string, readonly LaneKind[]>> = {
@@ -41,6 +46,7 @@ const STORY_KINDS: Readonly<Record<string, readonly LaneKind[]>> = {
   StatefulSet: ['StatefulSet'],
   Job: ['Job'],
   Service: ['Service'],
+  PersistentVolumeClaim: ['PersistentVolumeClaim'],
   Pod: [],
   ConfigMap: [],
   Secret: [],
@@ -74,7 +80,8 @@ const PASSIVE_KINDS =
 
 /** Returns false for a built-in kind on which a real cluster would act, while this world only stores it. */
 export const isKindControlled = (kind: string, story: ActorStory): boolean =>
-  Object.hasOwn(STORY_KINDS, kind) ||
+  // A claim is released here, but never bound.
+  (Object.hasOwn(STORY_KINDS, kind) && kind !== 'PersistentVolumeClaim') ||
   PASSIVE_KINDS.test(kind) ||
   definitionsOf(story).some(({ names }) => names.kind === kind);
 
@@ -85,12 +92,31 @@ export function controlledKindsOf(story: ActorStory): Set<LaneKind> {
   const kinds = manifestsOfStory(story).flatMap((object) => {
     const { kind = '', metadata } = object;
     if (Object.hasOwn(FIXED_KINDS, kind) || definitionOf(object, story) !== undefined) return [];
+    if (kind === 'StatefulSet' && (object as StatefulSet).spec?.volumeClaimTemplates !== undefined)
+      return ['StatefulSet', 'PersistentVolumeClaim'] as const;
     if (Object.hasOwn(STORY_KINDS, kind)) return STORY_KINDS[kind]!;
-    const known = Object.keys({ ...STORY_KINDS, ...FIXED_KINDS }).join(', ');
+    if (STORED_ONLY_KINDS.has(kind)) return [];
+    const known = [...Object.keys({ ...STORY_KINDS, ...FIXED_KINDS }), ...STORED_ONLY_KINDS].join(', ');
     throw storyFault(story, `${kind}/${metadata?.name} is of a kind that this world lacks; it has ${known}`);
   });
+  refuseWaitsForUnwritten(story);
   const concernsNodes = story.steps.some((step) => 'target' in step && step.target.startsWith('Node/'));
   return new Set([...kinds, ...(story.faults.lostNodes > 0 || concernsNodes ? ['Node' as const] : [])]);
+}
+
+/** Such a wait would never end here, and would look like a counterexample. */
+function refuseWaitsForUnwritten(story: ActorStory): void {
+  for (const step of story.steps) {
+    if (step.do !== 'wait') continue;
+    const isUnwritten = /^(?:PersistentVolumeClaim|Ingress|PodDisruptionBudget)\//.test(step.target)
+      ? step.until.includes('"status"')
+      : /"(?:Unschedulable|loadBalancer|ContainersReady|Initialized)"/.test(step.until);
+    if (isUnwritten)
+      throw storyFault(
+        story,
+        `the search does not write the status that the wait for ${step.target} needs; --target simulator takes that`,
+      );
+  }
 }
 
 interface UserSetup {
@@ -150,10 +176,7 @@ export class StoryUser {
   createSetup(draft: StateDraft, hasNodes: boolean): void {
     const { story } = this.#setup;
     for (const version of this.#readable) draft.commit(version.slot, version);
-    const status = { conditions: [{ type: 'Ready', status: 'True' }] };
-    const nodes = Array.from({ length: hasNodes ? story.nodes : 0 }, (_, index) => {
-      return { apiVersion: 'v1', kind: 'Node', metadata: { name: storyNodeName(index) }, status };
-    });
+    const nodes = hasNodes ? buildStoryNodes(story) : [];
     this.asked[0] = new Map(
       this.#apply(draft, { objects: [...nodes, ...story.setup] }, 'setup').map((slot) => [
         slot,
@@ -246,6 +269,7 @@ export class StoryUser {
     if (slot.kind === 'Pod') draft.history = draft.history.afterDisturbing(1);
     if (slot.kind === 'ReplicaSet')
       draft.history = draft.history.afterDisturbing(draft.lanes[POD_LANE]!.store.versions.length);
+    const taintsBefore = evictingTaintsOf(draft.stored(slot));
     this.#write(draft, place, '', () => {
       if (step.do === 'delete')
         return pool.write({
@@ -255,11 +279,17 @@ export class StoryUser {
         });
       const asked = this.asked[draft.history.facts.told]!.get(slot) ?? [];
       try {
-        return pool.write(patchOf(slot, patchOfStep(step, [...asked, draft.stored(slot)!.object])));
+        const write = patchOf(slot, patchOfStep(step, [...asked, draft.stored(slot)!.object]));
+        const subresource = step.do === 'patch' ? step.subresource : undefined;
+        return pool.write(subresource === undefined ? write : ({ ...write, subresource } as Write));
       } catch (error) {
         throw storyFault(story, `${place}: ${errorMessageOf(error)}`);
       }
     });
+    for (const key of evictingTaintsOf(draft.stored(slot)).filter((one) => !taintsBefore.includes(one)))
+      draft.history = draft.history.after(`taint ${key}`, ({ taintedAtMs, nowMs }) => ({
+        taintedAtMs: { ...taintedAtMs, [key]: nowMs },
+      }));
     return [slot];
   }
 
@@ -286,6 +316,12 @@ export class StoryUser {
       return pool.slotOf(resource, resource.namespaced ? namespace : undefined, name);
     });
   }
+}
+
+function evictingTaintsOf(version: ObjectVersion | undefined): string[] {
+  if (version?.slot.lane !== NODE_LANE) return [];
+  const taints = (version.object as Node).spec?.taints ?? [];
+  return taints.filter(({ effect }) => effect === 'NoExecute').map((one) => keyOfNodeTaint(version.slot.name, one));
 }
 
 /** The manager of a server-side apply, as on whole nodes. */
