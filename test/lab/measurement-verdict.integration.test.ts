@@ -84,6 +84,7 @@ for (const [title, text, expected, absent] of [
     'faults: [{ at: 500ms, slow-link: leader, by: 0ms }]',
     /^\? .*has acted in no run: its size is 0/,
   ],
+  ['does not judge a cut for no time', 'faults: [{ at: 500ms, isolate: leader, for: 0s }]', /^\? .*its size is 0/],
   [
     'takes the size 0 as the control of a series',
     'faults: [{ at: 500ms, slow-link: leader }]\nvary: { faults.by: [0ms, 5ms] }',

@@ -23,7 +23,7 @@ import { causeOfDifference } from '#src/lab/controllers/trace.ts';
 import type { ControllerFinding } from '#src/lab/controllers/verdict.ts';
 import { createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
 import { BUILT_INS, type ControllerModule, ownController } from '#src/lab/controllers/simulated/programs.ts';
-import { storyOfReconciler } from '#src/lab/exhaustive/reconciler.ts';
+import { searchesOfVariant, storyOfReconciler } from '#src/lab/exhaustive/reconciler.ts';
 import { invariantsOfExportedFunctions, withFormerFaultNames } from '#src/lab/story/former-forms.ts';
 import type { ObservedObject } from '#src/lab/story/pretended-nodes.ts';
 import { invariantsOfModule } from '#src/sim/story/invariants.ts';
@@ -120,9 +120,11 @@ async function searchReconciler(path: string, flags: ParsedFlags, signal: AbortS
   const play = createStoryRunner({ target: 'exhaustive', flags: { ...flags, values }, signal });
   const writer = await VerdictWriter.open(flags);
   if (experiment.question !== '') writer.print(`${experiment.question}\n`);
-  for (const variant of variants)
-    if (!signal.aborted)
-      writer.add(await play(storyOfReconciler(experiment, variant, titleOf(experiment, variant)), [], variant));
+  for (const variant of variants.flatMap(searchesOfVariant)) {
+    if (signal.aborted) break;
+    const story = storyOfReconciler(experiment, variant, titleOf(experiment, variant));
+    writer.add(await play(story, [], variant), experiment.idleNotes);
+  }
   return writer.finish({ ...experiment, ...reportOfRun(path, flags) });
 }
 

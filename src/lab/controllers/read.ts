@@ -35,6 +35,9 @@ export function readControllerExperiment(
   if (pods === 'real' && story.some((step) => step.do === 'pods'))
     top.pods.fail("is 'real', but a step 'pods' works only on pretended Pods; use 'pretended'");
   if (pods === 'real') top.nodes.noteIdle("counts pretended nodes, and 'pods' is 'real'");
+  if (engine === 'reconciler')
+    for (const field of [top.quiet, top.patience, top.references, top.runsMax, top.unjudgedMax])
+      field.noteIdle('is for --target local');
   const quietMs = top.quiet.duration(0, { minMs: 10, maxMs: HOUR_MS });
   const patienceMs = top.patience.duration(0, { minMs: Math.max(10, quietMs), maxMs: HOUR_MS });
   const experiment: ControllerExperiment = {
@@ -101,7 +104,9 @@ function controllerOf(field: YamlField, moreEnv: YamlField | undefined, context:
   const [onCluster, ...others] = CONTROLLER_TYPES.filter((one) => fields[one].isGiven);
   const type = context.isSearched ? 'reconcile' : onCluster;
   if (type === undefined || others.length > 0) {
-    field.fail(`must have exactly one of ${CONTROLLER_TYPES.join(', ')}, as in '{ run: [python3, operator.py] }'`);
+    if (type === undefined && fields.reconcile.isGiven)
+      field.fail("has only 'reconcile', which is for --target exhaustive; add 'run', which starts the whole operator");
+    else field.fail(`must have exactly one of ${CONTROLLER_TYPES.join(', ')}, as in '{ run: [python3, operator.py] }'`);
     return fallback;
   }
   if (!fields[type].isGiven) {

@@ -3,6 +3,7 @@ import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import type { StoryOutcome } from '#src/lab/story/verdict.ts';
 import { wrapList } from '#src/lab/verdict/text.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
+import type { ActorStep } from '#src/search/actors/steps.ts';
 import { type ActorStory, describeActorStory } from '#src/search/actors/story.ts';
 import type { ActorsSimWorld } from '#src/search/actors/world.ts';
 import { describeSimCase, shrinkSimCounterexample } from '#src/search/finding.ts';
@@ -57,6 +58,7 @@ export async function searchStory(
     tally: world.tallies.get(story)!,
     extent: `${seed === undefined ? 'all' : 'a sample of'} ${states}${bounds}`,
     findings,
+    verbs: new Set((finding?.steps as ActorStep[] | undefined)?.map((step) => step.do)),
     doubts: signal?.aborted === true ? ['it was interrupted'] : doubts,
     notes:
       finding === undefined

@@ -11,6 +11,10 @@ import type { EndComparer } from '#src/search/actors/reconciler/guarantees.ts';
 import { ACTOR_STORY_DEFAULTS, type ActorStory } from '#src/search/actors/story.ts';
 import { isKindControlled } from '#src/search/actors/user.ts';
 
+/** A search ends at its first finding, so each fault that is expected to have one gets its own. */
+export const searchesOfVariant = (variant: ControllerVariant): ControllerVariant[] =>
+  variant.expect.length < 2 ? [variant] : variant.expect.map((fault) => ({ ...variant, expect: [fault] }));
+
 /** A variant with a planted mistake gets only the faults that must find it. */
 export function storyOfReconciler(
   experiment: ControllerExperiment,
@@ -67,6 +71,11 @@ export function withReconcilerEvidence(
 ): { story: ActorStory; outcome: StoryOutcome } {
   const { tally, findings = [], doubts = [] } = outcome;
   const { runCount = 0, writtenKinds = [] } = tally.reconciler ?? {};
+  if (findings.length > 0 && expect.length > 0 && !expect.every((fault) => outcome.verbs?.has(fault)))
+    return {
+      story,
+      outcome: { ...outcome, notes: [`this is not the expected finding: it needs no ${expect.join(', ')}`] },
+    };
   if (findings.length > 0 && expect.length > 0)
     return {
       story: { ...story, accept: findings.map(({ cause }) => cause) },

@@ -115,6 +115,9 @@ function listCensoredExpectations(results: ExperimentResults): string[] {
 
 const TOO_FEW_VALUES = 'the measure has no value, nothing to count, or too few values for a comparison';
 
+/** The faults that do nothing if they last no time. A crash for no time is a quick restart. */
+const LASTING_KINDS = /^(?:isolate|cut|mute|deaf|pause|slow-link|lossy-link|slow-disk|full-disk)$/;
+
 function examineVariant(results: ExperimentResults, variant: LabVariant) {
   const { name } = variant;
   const all = results.outcomes.filter((one) => one.variant === name);
@@ -127,11 +130,15 @@ function examineVariant(results: ExperimentResults, variant: LabVariant) {
     (one) => !one.isMistake && (one.ending === 'leaderless' ? isLeaderless : one.ending !== 'measured'),
   );
   const timed = measuredOutcomesOf(results, name);
-  const idle = worldOfVariant(results.experiment, variant).faults.flatMap(({ kinds, amount }, entry) => {
-    if (timed.length === 0 || timed.some(({ actedFaults }) => actedFaults?.includes(entry) !== false)) return [];
+  const idle = worldOfVariant(results.experiment, variant).faults.flatMap(({ kinds, amount, lastsMs }, entry) => {
+    const isInstant = lastsMs === 0 && kinds.every((kind) => LASTING_KINDS.test(kind));
+    const mayHaveActed = !isInstant && timed.some(({ actedFaults }) => actedFaults?.includes(entry) !== false);
+    if (timed.length === 0 || mayHaveActed) return [];
     // The size 0 is the control of a series of sizes, if the fault acts in another variant.
-    if (amount === 0 && results.outcomes.some(({ actedFaults }) => actedFaults?.includes(entry))) return [];
-    const why = amount === 0 ? 'its size is 0' : 'it found no victim, or nothing that it concerns';
+    const actsElsewhere = results.outcomes.some((one) => one.variant !== name && one.actedFaults?.includes(entry));
+    const isEmpty = amount === 0 || isInstant;
+    if (isEmpty && actsElsewhere) return [];
+    const why = isEmpty ? 'its size is 0' : 'it found no victim, or nothing that it concerns';
     return `${name}: faults[${entry}] (${kinds.join(' or ')}) has acted in no run: ${why}`;
   });
   if (timed.length > 0 && timed.every(({ values }) => (values['unfinishedSteps'] ?? 0) > 0))

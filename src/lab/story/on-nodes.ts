@@ -3,6 +3,8 @@
  * changes of the store and not in time, so that they fall into the controllers' work on a cluster of any speed.
  * Read next: history.ts (the checks), simulated-nodes.ts and real-nodes.ts (the two clusters).
  */
+import { isConditionTrue } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { TestbedClock } from '#src/lab/controllers/stage.ts';
@@ -241,6 +243,7 @@ class NodesRun {
     while (cluster.time.nowMs() < beganMs + BUSY_MS_MAX + 2 * this.#patienceMs()) {
       if (!(await cluster.quiet(QUIET_MS, QUIET_MS))) continue;
       const { changedAtMs } = cluster;
+      if (this.#hasUnnoticedLoss() && cluster.time.nowMs() < changedAtMs + this.#patienceMs()) continue;
       const walk = new StoryWalk(story);
       for (const entry of this.#history()) walk.pass(entry);
       const holds = walk.ask(checks, { isQuiet: true }).every(({ answer }) => answer.is !== 'broken');
@@ -252,6 +255,16 @@ class NodesRun {
       'LAB_CLUSTER',
       `the cluster does not come to rest: ${titleOfObject({ ...cluster.lastChanged })} keeps changing`,
       'later',
+    );
+  }
+
+  /** A lost node without Pods breaks no built-in check, but an invariant may be about what follows from its loss. */
+  #hasUnnoticedLoss(): boolean {
+    return ([...this.#recorder.cluster.objects.values()] as Node[]).some(
+      ({ kind, metadata, status }) =>
+        kind === 'Node' &&
+        isConditionTrue(status?.conditions, 'Ready') &&
+        this.#marks.some(({ lost }) => lost !== undefined && lost.node === metadata.name),
     );
   }
 

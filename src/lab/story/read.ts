@@ -58,6 +58,7 @@ export function readStoryFaults(field: YamlField, engine: StoryEngine): Map<stri
     const refusal = whyEngineRefuses(engine, 'faults', name);
     if (count > 0 && refusal !== undefined) one.refuse(refusal);
     else if (count > 0) faults.set(name, (faults.get(name) ?? 0) + count);
+    else one.noteIdle('is 0');
   }
   if (field.isMap) unknown.fields(known);
   return faults;

@@ -12,6 +12,8 @@ export interface StoryOutcome extends Pick<LabEvidence, 'findings' | 'doubts' | 
   readonly extent: string;
   /** The headline if the search has ended at a finding that was expected. What it has not reached is then no doubt. */
   readonly summary?: string;
+  /** The kinds of steps on the way to the search's finding. */
+  readonly verbs?: ReadonlySet<string>;
 }
 
 export function decideStoryVerdict(story: ActorStory, outcome: StoryOutcome, tookMs: number): LabVerdict {

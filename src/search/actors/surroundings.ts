@@ -188,13 +188,13 @@ export class StorySurroundings {
   /** The garbage collector, and the loop that releases the Pods of a deleted Job. */
   #addCollection(state: StateDraft, version: ObjectVersion, steps: PossibleStep[]): void {
     const { slot, object } = version;
-    const { ownerReferences = [], finalizers = [], deletionTimestamp, uid } = object.metadata ?? {};
+    const { finalizers = [], deletionTimestamp, uid } = object.metadata ?? {};
     let finalizer: string | undefined;
     if (deletionTimestamp === undefined) {
-      if (!isGarbage(state, object)) return;
+      if (!isGarbage(state, version, this.#pool)) return;
     } else if (finalizers.includes(FOREGROUND_FINALIZER) && !hasDependents(state, uid))
       finalizer = FOREGROUND_FINALIZER;
-    else if (finalizers.includes(JOB_TRACKING_FINALIZER) && !ownerReferences.some((owner) => findOwner(state, owner)))
+    else if (finalizers.includes(JOB_TRACKING_FINALIZER) && !hasOwner(state, object))
       finalizer = JOB_TRACKING_FINALIZER;
     else return;
     const take = (to: StateDraft): void => {
@@ -218,9 +218,19 @@ export class StorySurroundings {
 }
 
 /** Returns true if the garbage collector will delete the object. */
-export function isGarbage(state: ActorsState, { metadata: { ownerReferences = [] } = {} }: KubeObject): boolean {
-  return ownerReferences.length > 0 && !ownerReferences.some((owner) => keepsDependents(state, owner));
+export function isGarbage(state: ActorsState, { slot, object }: ObjectVersion, { kinds }: ObjectPool): boolean {
+  const { ownerReferences = [] } = object.metadata ?? {};
+  // An object without a namespace cannot say in which one its owner is, so it is never collected.
+  const isUnresolvable = ({ kind, apiVersion }: OwnerReference): boolean =>
+    !slot.resource.namespaced && kinds.named(kind, apiVersion)?.namespaced === true;
+  return (
+    ownerReferences.length > 0 &&
+    !ownerReferences.some((owner) => isUnresolvable(owner) || keepsDependents(state, owner))
+  );
 }
+
+export const hasOwner = (state: ActorsState, { metadata }: KubeObject): boolean =>
+  (metadata?.ownerReferences ?? []).some((owner) => findOwner(state, owner) !== undefined);
 
 function findOwner({ lanes }: ActorsState, { kind, uid }: OwnerReference): KubeObject | undefined {
   const isOwner = ({ object }: ObjectVersion): boolean => object.metadata?.uid === uid;

@@ -22,6 +22,7 @@ import {
   withoutServerFields,
 } from '#src/sim/story/steps.ts';
 import { keyOfNodeTaint } from './history.ts';
+import { DEFAULT_NAMESPACES } from '#src/server/registry/first-objects.ts';
 import { buildStoryNodes } from './nodes.ts';
 import {
   type LaneKind,
@@ -165,7 +166,8 @@ export class StoryUser {
       else if (!deepEqual(earlier, object))
         throw storyFault(story, `${titleOfObject(object)} cannot change in the search; --target simulator takes that`);
     }
-    const names = new Set(['default', ...namespaces.values().filter((name) => name !== undefined)]);
+    const given = story.reconciler === undefined ? ['default'] : DEFAULT_NAMESPACES;
+    const names = new Set([...given, ...namespaces.values().filter((name) => name !== undefined)]);
     await store.createFixed(names, fixed).catch((error: unknown) => {
       throw storyFault(story, errorMessageOf(error));
     });

@@ -162,6 +162,11 @@ export function testFieldsOn(engine: Engine, lab: (...args: string[]) => Promise
   }
   const lose = { setup: IMPATIENT_POD, story: [{ lose: 'Node/node-1' }], invariants: NODE_IS_DOWN };
   testProbe('steps', 'lose', [lose, SEEN]);
+  if (engine === 'simulator')
+    test.serial(`${engine}: a run goes on until the loss of a node without Pods is noticed`, async (t) => {
+      const setup = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'a' } };
+      t.regex(await play({ ...lose, setup }), SEEN);
+    });
   for (const name of namesOfAnyEngine('steps').filter(
     (one) => one !== 'lose' && whyEngineRefuses(engine, 'steps', one),
   ))

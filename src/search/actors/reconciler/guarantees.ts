@@ -7,6 +7,7 @@ import { CONVERGES, WAKE_UPS } from '../checks.ts';
 import type { ObjectSlot } from '../objects.ts';
 import type { StateDraft } from '../state.ts';
 import type { ActorStory } from '../story.ts';
+import { hasOwner } from '../surroundings.ts';
 import type { StoryAnswer } from '../tally.ts';
 import type { StoryReconciler } from './reconciler.ts';
 import { DELETIONS_COUNTED_MAX } from './state.ts';
@@ -89,7 +90,7 @@ export class ReconcilerGuarantees {
     );
     const leaked = made.filter(
       // One that still has an owner is shared, and the garbage collector will remove it with the last.
-      ({ slot, isOrphaned }) => isOrphaned && state.stored(slot)?.object.metadata?.ownerReferences === undefined,
+      ({ slot, isOrphaned }) => isOrphaned && !hasOwner(state, state.stored(slot)!.object),
     );
     return [
       ...['finalizers', 'leaks'].map((rule) => ({

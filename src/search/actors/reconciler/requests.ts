@@ -53,6 +53,10 @@ const PATCH_TYPES: Record<string, PatchType> = {
 const ACTING_ON_API =
   /^(?:CustomResourceDefinition|APIService|ResourceQuota|LimitRange|(?:Mutating|Validating)(?:Webhook|Admission).*)$/;
 
+/** The answer that there is none would blame a correct reconciler. */
+const OF_EVERY_CLUSTER =
+  /^(?:Node\/.*|ConfigMap\/.*\/kube-root-ca\.crt|Service\/(?:default\/kubernetes|kube-system\/kube-dns))$/;
+
 /** `primary` is the kind that it reconciles. Faults: SIM_RECONCILER_UNJUDGED for a request that the search lacks. */
 export function requestOfMessage(message: ReconcilerMessage, pool: ObjectPool, primary: ApiKind): ReconcilerRequest {
   if ('random' in message) return { do: 'random' };
@@ -73,6 +77,8 @@ export function requestOfMessage(message: ReconcilerMessage, pool: ObjectPool, p
     if (!resource.verbs.includes('watch')) throw lacks(`the kind ${resource.kind}`);
     if ((route.subresource ?? 'status') !== 'status') throw lacks(`the subresource ${route.subresource}`);
     if (query.has('watch') || route.legacyWatch) throw lacks('watches within a reconcile');
+    if (resource.custom === undefined && OF_EVERY_CLUSTER.test(`${resource.kind}/${route.namespace}/${route.name}`))
+      throw lacks('the Nodes and the other objects that a cluster makes by itself');
     const call = { ...message, route, query, resource };
     if (message.method === 'GET') return readOf(call, pool);
     if (resource.custom === undefined && ACTING_ON_API.test(resource.kind))

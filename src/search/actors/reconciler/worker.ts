@@ -124,7 +124,7 @@ export class ReconcilerWorker {
       const entry = { slot, owner, isOrphaned: draft.stored(owner) === undefined };
       changeReconciler(draft, { made: [...others, entry].sort((a, b) => byId(a.slot, b.slot)) });
     }
-    if (before === undefined && after !== undefined && isGarbage(draft, after.object))
+    if (before === undefined && after !== undefined && isGarbage(draft, after, pool))
       changeReconciler(draft, { futileCreates: draft.reconciler!.futileCreates + 1 });
     const isCounted = write.write.verb === 'delete' && after !== before && !before?.object.metadata?.generateName;
     if (isCounted && deleted.filter((one) => one === slot).length < DELETIONS_COUNTED_MAX)

@@ -7,6 +7,7 @@ const CONFIG_MAP = { apiVersion: 'v1', kind: 'ConfigMap' };
 const SECRET = { apiVersion: 'v1', kind: 'Secret' };
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const SECRETS = '/api/v1/namespaces/default/secrets';
+const ROLES = '/apis/rbac.authorization.k8s.io/v1/clusterroles';
 const lines = createInterface(process.stdin)[Symbol.asyncIterator]();
 const remembered = new Set();
 
@@ -27,7 +28,14 @@ const annotate = (name, annotations) => call('PATCH', `${MAPS}/${name}`, { metad
 const BEFORE_SECRET = {
   logs: () => console.log('{"method":"a line of a logger"}'),
   stamps: ({ metadata }) => annotate(metadata.name, { seen: new Date().toISOString().replace(/\.\d+/, '') }),
+  'stamps-precisely': ({ metadata }) => annotate(metadata.name, { seen: new Date().toISOString() }),
   polls: () => true,
+  'reads-nodes': () => call('GET', '/api/v1/nodes'),
+  'reads-namespace': async () => (await call('GET', '/api/v1/namespaces/kube-system')).metadata,
+  async 'owns-role'({ metadata: { name, uid } }) {
+    const metadata = { name, ownerReferences: [{ ...CONFIG_MAP, name, uid }] };
+    if ((await call('GET', `${ROLES}/${name}`)) === undefined) await call('POST', ROLES, { metadata });
+  },
   events: () => call('POST', '/api/v1/namespaces/default/events', { message: randomUUID().length }),
   async expires({ metadata }) {
     if (Date.now() - Date.parse(metadata.creationTimestamp) > 1_800_000) await annotate(metadata.name, { old: 'yes' });
@@ -53,8 +61,8 @@ async function reconcile({ name }) {
 }
 
 async function secretOf({ metadata: { name, uid } }) {
-  const isOwned = !['leaks', 'remembers-children'].includes(HABIT);
-  const ownerReferences = isOwned ? [{ ...CONFIG_MAP, name, uid, controller: true }] : undefined;
+  const owners = HABIT === 'no-owners' ? [] : [{ ...CONFIG_MAP, name, uid, controller: true }];
+  const ownerReferences = ['leaks', 'remembers-children'].includes(HABIT) ? undefined : owners;
   const naming = { 'generates-name': { generateName: `${name}-` }, 'random-name': { name: randomUUID() } }[HABIT];
   const password = HABIT === 'password' ? hash('sha1', `${(await exchange({ random: true })).seed}`) : 'a';
   return { metadata: { ...(naming ?? { name }), labels: { note: name }, ownerReferences }, stringData: { password } };

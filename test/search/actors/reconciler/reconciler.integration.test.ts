@@ -27,6 +27,7 @@ const SOUND: [title: string, habit: string, fields?: object][] = [
   ['writes the present time in each reconcile', 'stamps'],
   ['asks to be called again forever', 'polls'],
   ['records Events', 'events'],
+  ['needs the namespace kube-system', 'reads-namespace'],
   ['draws a password from a seed', 'password'],
   ['maps changes to its objects itself', 'maps', LOSE_SECRET],
   [
@@ -54,6 +55,10 @@ for (const [title, habit, code, printed, fields] of [
   ['fails forever', 'fails', 1, /^✘ .*converges: the reconcile of ConfigMap\/a fails forever: no licence/, ONLY_CREATE],
   ['never removes its finalizer', 'finalizer', 1, /^✘ .*finalizers: ConfigMap\/a is never removed/],
   ['leaves its Secret behind', 'leaks', 1, /^✘ .*leaks: Secret\/a has outlived the ConfigMap\/a/],
+  ['gives its Secret an empty list of owners', 'no-owners', 1, /^✘ .*leaks: Secret\/a has outlived/],
+  ['gives a ClusterRole an owner in a namespace', 'owns-role', 1, /^✘ .*leaks: ClusterRole\/a has outlived/],
+  ['lists the Nodes', 'reads-nodes', 3, /^\? .*the search lacks the Nodes/],
+  ['renews a precise timestamp', 'stamps-precisely', 0, /not modelled: the endless reconciles/],
   [
     'does not watch its Secrets',
     'deaf',
@@ -95,6 +100,8 @@ test.serial("the file's ignore, accept, invariants, expect and bounds act in the
   t.regex(await textOf('generates-name', { ...twice, ignore: [{ object: 'Secret/*' }] }), /^✔/);
   t.regex(await textOf('generates-name', { ...twice, accept: ['sameEnd of count *'] }), /^✔ .*no other check/);
   t.regex(await textOf('', { ...twice, expect: ['second-instance'] }), /^✘ .*expected a finding with second-instance/);
+  t.regex(await textOf('fails', { ...twice, expect: ['second-instance'] }), /^✘ [^]*it needs no second-instance/);
+  t.regex(await textOf('', { runsMax: 1 }), /has no effect: runsMax is for --target local/);
   t.regex(await textOf('', { exhaustive: { lag: 0 }, faults: ['missed-state'] }), /^\? .*no missed-state could happen/);
   const invariants = invariantsWith("none: ({ objects }) => objects.every(({ kind }) => kind !== 'Secret')");
   t.regex(await textOf('', { invariants }), /^✘ .*none: /);
