@@ -2,8 +2,9 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import { endComparerOf } from '#src/lab/exhaustive/reconciler.ts';
 import { POD_LANE } from '#src/search/actors/objects.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
+import { ACTOR_STORY_DEFAULTS, type ActorStory } from '#src/search/actors/story.ts';
 import { patchStep, searchStory, workloadWith } from './support.ts';
 
 const HOST = 'kubernetes.io/hostname';
@@ -129,4 +130,11 @@ test.serial('a toleration runs out on a live node, counted from the time of the 
 
 test.serial('no rollout is blamed for a Pod that a taint evicts', async (t) => {
   t.is((await searchStory({ setup: [workloadWith({})], steps: [taint('NoExecute')] })).result, 'holds');
+});
+
+test("a Pod on another node is no other end of a reconciler's story", (t) => {
+  const calm = [bare('a', { nodeName: 'node-1', hostname: 'a' })];
+  const compare = endComparerOf({ ...ACTOR_STORY_DEFAULTS, name: '' })([calm, calm]);
+  t.deepEqual(compare([bare('a', { nodeName: 'node-2', hostname: 'a' })], 'kill'), []);
+  t.is(compare([bare('a', { nodeName: 'node-1', hostname: 'b' })], 'kill').length, 1);
 });
