@@ -8,12 +8,12 @@ import { app, bench } from './bench.ts';
 
 const place = { namespace: 'default' };
 
-export async function csiLab(t: ExecutionContext, driverName = 'disk.example.com') {
+export async function csiLab(t: ExecutionContext, driverName = 'disk.example.com', wrap?: Parameters<typeof bench>[3]) {
   const driver = new TestDriver(driverName);
   const slow = new TestDriver('slow.example.com');
   // A driver with an invalid name. The API would reject the name, and with it the whole CSINode.
   const nonsense = new TestDriver('no name');
-  const b = await bench(t, undefined, undefined, undefined, memoryPlugins([nonsense, driver, slow]));
+  const b = await bench(t, undefined, undefined, wrap, memoryPlugins([nonsense, driver, slow]));
   return {
     ...b,
     bench: b,

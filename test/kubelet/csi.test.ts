@@ -251,6 +251,23 @@ test('a container whose volume is unmounted is stopped, and starts only when the
   t.is(l.driver.fileSystems.size, 1);
 });
 
+test('a Pod is not ready while the lease of its volume has expired, and is not restarted for that', async (t) => {
+  let isFenced = false;
+  const l = await csiLab(t, REPLICATED_VOLUME_DRIVER, (runtime) => ({ ...runtime, isFenced: () => isFenced }));
+  await l.addVolume('data');
+  await l.addPod('db', 'data');
+  await l.pass(12_000);
+  const ready = async () => (await l.pod('db')).status?.conditions?.find(({ type }) => type === 'Ready');
+  isFenced = true;
+  await l.pass(3_000);
+  t.like(await ready(), { status: 'False', reason: 'VolumeLeaseExpired' });
+  t.true((await l.told()).some((line) => line.includes('VolumeLeaseExpired')));
+  isFenced = false;
+  await l.pass(3_000);
+  t.like(await ready(), { status: 'True' });
+  t.is((await l.pod('db')).status?.containerStatuses?.[0]?.restartCount, 0);
+});
+
 test("a container that mounts nothing restarts only when its Pod's replicated volume is mounted again", async (t) => {
   const l = await csiLab(t, REPLICATED_VOLUME_DRIVER);
   await l.addVolume('data');

@@ -535,6 +535,8 @@ export interface Runtime {
    * own. Drivers that cannot measure this omit the method.
    */
   diskParts?(containerId: string): Promise<{ writtenBytes?: number; logBytes: number }>;
+  /** Returns true while the lease of a Pod has expired. Its containers are then frozen, which no engine reports. */
+  isFenced?(podUid: string): boolean;
 }
 
 /**

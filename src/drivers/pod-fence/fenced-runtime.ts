@@ -31,8 +31,10 @@ export function withPodFence<R extends Runtime>(runtime: R, { directory, log }: 
     podOf.delete(id);
   }
 
+  const isFenced = (podUid: string): boolean => (files.read().leases.get(podUid) ?? Infinity) <= performance.now();
+
   function requireLease(podUid: string | undefined): void {
-    if (podUid !== undefined && (files.read().leases.get(podUid) ?? Infinity) <= performance.now())
+    if (podUid !== undefined && isFenced(podUid))
       throw new Fault('RUNTIME_REFUSED', "the Pod is stopped until its volume's copies answer again", 'later');
   }
 
@@ -40,6 +42,7 @@ export function withPodFence<R extends Runtime>(runtime: R, { directory, log }: 
   const hasHadVolumes = (): boolean => existsSync(join(directory, 'volumes'));
 
   const fenced: Partial<Runtime> = {
+    isFenced,
     async createContainer(sandboxId, spec) {
       const podUid = spec.labels['io.kubernetes.pod.uid'];
       if (podUid === undefined || !hasHadVolumes()) return await runtime.createContainer(sandboxId, spec);

@@ -144,6 +144,8 @@ export class PodVolumeMountWatch {
     this.#timer = this.#kubelet.clock.after(CHECK_MS, () => {
       this.#timer = undefined;
       if (this.#pod.closed || !['initializing', 'running'].includes(this.#pod.phase)) return;
+      const { uid, reports } = this.#pod;
+      if (reports.noteFence(this.#kubelet.runtime.isFenced?.(uid) === true)) this.#pod.report();
       for (const tracked of [...this.#unknown]) this.adopt(tracked);
       for (const tracked of [...this.#startedOn.keys()]) this.check(tracked);
       this.#scheduleCheck();

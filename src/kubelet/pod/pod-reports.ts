@@ -8,7 +8,13 @@ import type { PodReferenceFreshness } from '../api-objects.ts';
 import { allocatableOf } from '../config.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import type { DownwardApiValues, PodReferenceLookup } from '../spec/environment.ts';
-import { buildPodStatus, isSamePodStatus, type PodResizeView, type PodTerminationReason } from './status.ts';
+import {
+  buildPodStatus,
+  POD_FENCED,
+  isSamePodStatus,
+  type PodResizeView,
+  type PodTerminationReason,
+} from './status.ts';
 import { isPodInitialized, toContainerStatusInputs, type TrackedContainer } from './tracked.ts';
 
 /** Accessors for the Pod that the reports are about; they are called again for each report. */
@@ -30,6 +36,7 @@ function hasRestarted(before: PodStatus | undefined, { containerStatuses = [] }:
 export class PodStatusReporter {
   readonly #kubelet: KubeletDependencies;
   readonly #subject: PodReportSource;
+  #isFenced = false;
 
   constructor(kubelet: KubeletDependencies, subject: PodReportSource) {
     this.#kubelet = kubelet;
@@ -42,6 +49,14 @@ export class PodStatusReporter {
       { ...this.#subject.pod(), apiVersion: 'v1', kind: 'Pod' },
       { type, reason, message, ...(tracked ? { fieldPath: `spec.${kind}{${tracked.spec.name}}` } : {}) },
     );
+  }
+
+  /** Returns true if that changes the Pod's status. */
+  noteFence(isFenced: boolean): boolean {
+    if (isFenced === this.#isFenced) return false;
+    this.#isFenced = isFenced;
+    if (isFenced) this.event('Warning', POD_FENCED.reason, POD_FENCED.message);
+    return true;
   }
 
   facts(): DownwardApiValues {
@@ -84,6 +99,7 @@ export class PodStatusReporter {
         initialized: isPodInitialized(seen.containers),
         ending: seen.ending,
         isWithdrawn: seen.isWithdrawn,
+        isFenced: this.#isFenced,
         resize: seen.resize,
         nowMs: this.#kubelet.clock.wallMs(),
       },

@@ -66,6 +66,8 @@ export interface PodStatusInputs {
   ending: PodTerminationReason | undefined;
   /** True if the node is shutting down, so that the Pod must get no more traffic. */
   isWithdrawn?: boolean;
+  /** True while its containers are frozen (src/volumes/fencing/pod-lease.ts). */
+  isFenced?: boolean;
   nowMs: number;
 }
 
@@ -207,9 +209,15 @@ function conditionsOf(view: PodStatusInputs, phase: string): Wanted[] {
   ];
 }
 
+export const POD_FENCED = {
+  reason: 'VolumeLeaseExpired',
+  message: 'its containers are frozen, because a copy of its replicated volume does not answer this node',
+};
+
 /** The reason why a Pod is not ready although its containers are; undefined if it is ready. */
-function obstacleOf({ pod, isWithdrawn }: PodStatusInputs): Omit<Wanted, 'type'> | undefined {
+function obstacleOf({ pod, isWithdrawn, isFenced }: PodStatusInputs): Omit<Wanted, 'type'> | undefined {
   if (isWithdrawn === true) return { holds: false, reason: 'NodeShutdown', message: 'the node is shutting down' };
+  if (isFenced === true) return { holds: false, ...POD_FENCED };
   const gates = unreadyGates(pod);
   return gates.length > 0 ? { holds: false, reason: 'ReadinessGatesNotReady', message: gates.join(', ') } : undefined;
 }

@@ -16,7 +16,7 @@ const KINDS = {
   expiredLeases: {
     part,
     effect: 'This Pod is stopped, because it may have been replaced on another node.',
-    remedy: "Bring back the nodes that 'kontiki volume' shows as away.",
+    remedy: "Let this node reach the nodes of the volume's copies, which 'kontiki volume' shows.",
     afterMs: 10_000,
   },
   fence: {
