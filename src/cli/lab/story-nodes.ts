@@ -5,6 +5,7 @@ import { Fault } from '#src/base/fault.ts';
 import { loadFreshModule, loadFreshModuleExport } from '#src/host/rules-module.ts';
 import { playStoryOnNodes, type StoryRunSetup } from '#src/lab/story/on-nodes.ts';
 import { storyNodesOnServers } from '#src/lab/story/real-nodes.ts';
+import { STORY_SERVER_LABELS } from '#src/lab/story/worker-nodes.ts';
 import { playSeedsOfStory, type StorySeedsOptions } from '#src/lab/story/seeds.ts';
 import { playStoryOnSimulatedNodes } from '#src/lab/story/simulated-nodes.ts';
 import type { StoryOutcome } from '#src/lab/story/verdict.ts';
@@ -37,7 +38,7 @@ async function playOnProcesses(setup: StoryRunSetup, { flags, port, signal }: Op
   const { leaseRenewMs, nodeGraceMs, podEvictionMs } = KUBERNETES_DEFAULT_TIMINGS;
   const config = {
     times: { leaseRenewMs, nodeGraceMs, podEvictionMs },
-    ...(setup.story.pods === 'real' && { runtime: undefined }),
+    ...(setup.story.pods === 'real' ? { runtime: undefined } : { labels: STORY_SERVER_LABELS }),
   };
   try {
     await cluster.up({ nodes: 3, port, config });

@@ -287,6 +287,8 @@ export interface Experiment {
 
 /** One run of an experiment: one variant with one seed. */
 export interface ExperimentRun {
+  /** Replaces the default size of every simulated machine. */
+  machine?: { cpuMillis: number; memoryBytes: number; diskBytes: number };
   world: ExperimentWorld;
   variant: LabVariant;
   seed: number;

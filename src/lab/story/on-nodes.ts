@@ -29,6 +29,7 @@ import { orderHistory, type StoryMark, StoryWalk, tellHistory } from './history.
 import type { ObservedCluster } from './observed.ts';
 import { StoryPlayer } from './player.ts';
 import { type StoryApi, StoryRecorder } from './recorder.ts';
+import { refusePodsForServers } from './worker-nodes.ts';
 
 const POLL_MS = 5;
 const QUIET_MS = 2000;
@@ -63,6 +64,7 @@ export interface StoryRunSetup {
 
 /** Returns the first finding of each cause. Faults: LAB_STORY and LAB_INVARIANT for a mistake, LAB_CLUSTER for an accident. */
 export async function playStoryOnNodes(nodes: StoryNodes, setup: StoryRunSetup): Promise<LabFinding[]> {
+  refusePodsForServers(setup.story);
   const failure = Promise.withResolvers<never>();
   const recorder = new StoryRecorder(nodes.api, nodes.time, failure.reject);
   const injector = new FaultInjector(nodes.faults);

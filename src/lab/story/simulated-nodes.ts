@@ -7,9 +7,11 @@ import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import { type ActorStory, storyNodeName } from '#src/search/actors/story.ts';
 import { playStoryOnNodes, type StoryNodes, type StoryRunSetup } from './on-nodes.ts';
 import { crashSimContainer, runStoryContainers } from './simulated-containers.ts';
-import { provisionVolumes, taintServers } from './worker-nodes.ts';
+import { provisionVolumes, STORY_SERVER_LABELS, taintServers } from './worker-nodes.ts';
 
 const RUN_MS_MAX = 24 * 3_600_000;
+/** The size of a node of the search. */
+const MACHINE = { cpuMillis: 8000, memoryBytes: 2 ** 34, diskBytes: 100 * 2 ** 30 };
 
 interface SimulatedStoryHost {
   settle: () => Promise<void>;
@@ -28,12 +30,13 @@ export async function playStoryOnSimulatedNodes(
   const { world, variants } = readExperiment('', `{ tier: nodes, agents: ${story.nodes} }`, subject);
   const variant = { ...variants[0]!, lifecycle: story.lifecycle, without: [...story.without] };
   const cluster = new ExperimentCluster(
-    { world, variant, seed },
+    { world, variant, seed, machine: MACHINE },
     { lifecycle, lifecycleCalls: setup.tally.lifecycleCalls },
     settle,
   );
   const { sim, moduleFaults } = cluster;
   for (const [at, { config }] of sim.agents.entries()) config.name = storyNodeName(at);
+  for (const { config } of sim.nodes) config.labels = STORY_SERVER_LABELS;
   let ended: Promise<LabFinding[]> | undefined;
   await sim.play(async () => {
     await cluster.found();

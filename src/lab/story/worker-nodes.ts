@@ -1,11 +1,32 @@
 /** Makes a cluster of whole nodes look like that of the exhaustive search: only `node-1`, `node-2` and so on run Pods. */
+import { toleratesTaint } from '#src/api/node-fit.ts';
+import type { PodSpec } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
+import { type ActorStory, storyNodeName } from '#src/search/actors/story.ts';
+import { manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
 import type { ObservedCluster } from './observed.ts';
+
+/** A tainted node still counts as a domain of a topology spread, which would stay empty. So the servers share that of a worker. */
+export const STORY_SERVER_LABELS = { [HOSTNAME_LABEL]: storyNodeName(0) };
+const SERVER_TAINT = { key: 'kontiki/story-server', effect: 'NoSchedule' } as const;
+
+/** Such a Pod would have three more nodes than the story says. A DaemonSet is meant for all. Faults: LAB_STORY. */
+export function refusePodsForServers(story: ActorStory): void {
+  if (story.pods === 'real') return;
+  for (const object of manifestsOfStory(story)) {
+    const { spec } = object as { spec?: PodSpec & { template?: { spec?: PodSpec } } };
+    const tolerations = [(spec?.template?.spec ?? spec)?.tolerations].flat();
+    if (object.kind === 'DaemonSet' || !tolerations.some((one) => one && toleratesTaint(one, SERVER_TAINT))) continue;
+    const why = `${titleOfObject(object)} tolerates every taint, so its Pods could run on the servers`;
+    throw new Fault('LAB_STORY', `${why}; give the toleration a key, or use --target exhaustive`, 'never');
+  }
+}
 
 /** Faults: LAB_CLUSTER. */
 export async function taintServers(cluster: ObservedCluster, servers: readonly string[]): Promise<void> {
-  const spec = { taints: [{ key: 'kontiki/story-server', effect: 'NoSchedule' }] };
+  const spec = { taints: [SERVER_TAINT] };
   for (const name of servers) {
     const { code } = await cluster.send('PATCH', `/api/v1/nodes/${name}`, { spec }, 'application/merge-patch+json');
     if (code !== 200)

@@ -56,6 +56,16 @@ const whenQuiet =
     return answer.is === 'broken' ? broken(`${answer.why}, and nothing more happens`) : answer;
   };
 
+export const isPendingPod = (pod: Pod): boolean => isLive(pod) && pod.status?.phase === 'Pending';
+
+/** The user may apply a workload first, and then the Secret or the node's label that its Pods need. */
+const unlessPodWaitsForStep =
+  <T extends KubeObject>(check: (object: T, view: StoryView) => CheckAnswer) =>
+  (object: T, view: StoryView): CheckAnswer =>
+    view.facts.told < view.story.steps.length && (object.kind === 'Pod' || podsOf(object, view).some(isPendingPod))
+      ? notApplicable('a Pod waits, and the story has not ended')
+      : check(object, view);
+
 export const NOT_AT_REST = notApplicable('it never came to rest');
 /** Nodes are always there, so this is the reason for `converges` only if no workload gives one. */
 export const NO_LOST_NODE = notApplicable('no workload is at rest, and no node was lost');
@@ -77,11 +87,12 @@ export const WORKLOAD_GUARANTEES: readonly Guarantee[] = [
   guarantee('eviction', 'Node', checkEvictions),
   guarantee('restartPolicy', 'Pod', checkRestartPolicy),
   guarantee('endpoints', 'Service', whenQuiet(checkEndpoints)),
-  guarantee('converges', 'Deployment', whenQuiet(checkDeploymentAtRest)),
-  guarantee('converges', 'ReplicaSet', whenQuiet(checkReplicaSetAtRest)),
-  guarantee('converges', 'ReplicationController', whenQuiet(checkReplicaSetAtRest)),
-  guarantee('converges', 'StatefulSet', whenQuiet(checkStatefulSetAtRest)),
-  guarantee('converges', 'Job', whenQuiet(checkJobAtRest)),
+  guarantee('converges', 'Deployment', whenQuiet(unlessPodWaitsForStep(checkDeploymentAtRest))),
+  guarantee('converges', 'ReplicaSet', whenQuiet(unlessPodWaitsForStep(checkReplicaSetAtRest))),
+  guarantee('converges', 'ReplicationController', whenQuiet(unlessPodWaitsForStep(checkReplicaSetAtRest))),
+  guarantee('converges', 'StatefulSet', whenQuiet(unlessPodWaitsForStep(checkStatefulSetAtRest))),
+  guarantee('converges', 'Job', whenQuiet(unlessPodWaitsForStep(checkJobAtRest))),
+  guarantee('converges', 'Pod', checkOwnPodAtRest),
   guarantee('converges', 'Node', whenQuiet(checkNodeAtRest)),
 ];
 
@@ -354,7 +365,9 @@ const podsOn = (node: Node, view: StoryView): Pod[] =>
   view.all<Pod>('Pod').filter(({ spec }) => spec?.nodeName === node.metadata.name);
 
 function unreachableSecondsOf({ spec }: Pod): number {
-  const toleration = spec?.tolerations?.find(({ key = UNREACHABLE_TAINT }) => key === UNREACHABLE_TAINT);
+  const toleration = spec?.tolerations?.find(
+    ({ key, effect }) => (key || UNREACHABLE_TAINT) === UNREACHABLE_TAINT && (effect || 'NoExecute') === 'NoExecute',
+  );
   return toleration === undefined ? 0 : Number(toleration.tolerationSeconds ?? Infinity);
 }
 
@@ -368,6 +381,13 @@ function checkEvictions(node: Node, view: StoryView): CheckAnswer {
   });
   if (early !== undefined) return broken(`loses ${early.metadata.name} before its toleration has run out`);
   return podsOn(node, view).some((pod) => isOnLostNode(pod, view)) ? HOLDS : notApplicable('no Pod was on a lost node');
+}
+
+/** A Pod without a controller has no workload that would miss it. */
+function checkOwnPodAtRest(pod: Pod, view: StoryView): CheckAnswer | undefined {
+  if (!view.isQuiet || controllerOf(pod) !== undefined || !isPendingPod(pod)) return undefined;
+  if (isOnLostNode(pod, view) || neverBecomesReady(view.story, pod.spec)) return WAITS_FOR_POD;
+  return whenQuiet(unlessPodWaitsForStep(() => broken('has not started')))(pod, view);
 }
 
 function checkNodeAtRest(node: Node, view: StoryView): CheckAnswer {

@@ -2,7 +2,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { broken, HOLDS } from '#src/sim/check.ts';
 import { CONVERGES, type StoryChecks, WAITS, WAKE_UPS } from './checks.ts';
-import { type GuaranteedKind, type StoryView, listNewlyRolledOut } from './guarantees.ts';
+import { type GuaranteedKind, type StoryView, listNewlyRolledOut, isPendingPod, podsOf } from './guarantees.ts';
 import {
   LANE_KINDS,
   type LaneKind,
@@ -42,11 +42,21 @@ export class StoryJudge {
   /** True once the objects of `setup` have come to rest. */
   isEstablished = false;
   readonly #setup: JudgeSetup;
+  /** The uids of the workloads of `setup` whose Pods wait for something that a step may bring. */
+  readonly #heldUp = new Set<string | undefined>();
   readonly #examined = new Set<ObjectVersion>();
   readonly #judgements = new Map<string, StateJudgement>();
 
   constructor(setup: JudgeSetup) {
     this.#setup = setup;
+  }
+
+  /** Ends the setup, which has come to rest in this state. */
+  establish(state: ActorsState): void {
+    const view = this.#viewOf(state, true);
+    for (const one of [...view.all('Deployment'), ...view.all('StatefulSet')])
+      if (podsOf(one, view).some(isPendingPod)) this.#heldUp.add(one.metadata?.uid);
+    this.isEstablished = true;
   }
 
   /** Many states have the same store, so each judgement is remembered. */
@@ -118,6 +128,7 @@ export class StoryJudge {
       asked: <T extends KubeObject>(object: T) => (user.asked[facts.told]!.get(slotOf(object)) ?? [object]) as T[],
       isEstablished: (object) =>
         this.isEstablished &&
+        !this.#heldUp.has(object.metadata?.uid) &&
         user.asked[0]!.has(slotOf(object)) &&
         !story.neverReady.some((image) => JSON.stringify(user.asked[0]!.get(slotOf(object))).includes(`"${image}"`)),
     };

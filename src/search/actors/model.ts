@@ -203,7 +203,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     const created = await this.after(this.first, { take: createSetup });
     const healed = await this.heal(created);
     // If the setup itself goes wrong, the search begins before it, and so finds the steps that lead there.
-    this.#judge.isEstablished = healed.broken === undefined;
+    if (healed.broken === undefined) this.#judge.establish(healed.state);
     if (healed.broken === undefined) healed.state = await this.after(healed.state, { take: () => undefined });
     this.first = healed.broken === undefined ? healed.state : created;
     const isRight = await this.#playCalmly(healed);

@@ -80,6 +80,7 @@ export class ExperimentCluster {
       agents: world.agents ?? 0,
       votersMax: hasCore ? undefined : (voters as number | undefined),
       syncMs: world.disk.syncMs,
+      machineOf: () => run.machine,
       upMs: FOUNDING_MS,
       hasShippedSegments: true,
       mutations: variant.mutations as ReplicaPlantedBug[],
