@@ -15,7 +15,8 @@ const folder = fileURLToPath(new URL('../../cluster-config/experiments/', import
 /** Experiments on controllers and applications have tests of their own. */
 const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(
   (path) =>
-    path.endsWith('.yaml') && !/^(operators|first-operator|controllers|actors|applications|crash-states)\//.test(path),
+    path.endsWith('.yaml') &&
+    !/^(operators|first-operator|reconcilers|controllers|actors|applications|crash-states)\//.test(path),
 );
 /**
  * The expected verdicts of the experiments that demonstrate a failure. Their shortened runs must fail in the same way.

@@ -15,7 +15,8 @@ const folder = fileURLToPath(new URL('../../cluster-config/experiments/', import
 const files = readdirSync(folder, { recursive: true, encoding: 'utf8' })
   .filter(
     (path) =>
-      path.endsWith('.yaml') && !/^(operators|first-operator|controllers|applications|crash-states)\//.test(path),
+      path.endsWith('.yaml') &&
+      !/^(operators|first-operator|reconcilers|controllers|applications|crash-states)\//.test(path),
   )
   .filter((path) => readFileSync(folder + path, 'utf8').includes('\nexpect:'));
 
