@@ -27,6 +27,7 @@ export interface CommonNodeSettings {
   /** The telemetry settings. If absent, each node uses its defaults. */
   telemetry?: TelemetrySettings | false;
   controllers?: NodeConfig['controllers'];
+  labels?: NodeConfig['labels'];
   /** The Pod and Service address ranges. If absent, the first node chooses them. */
   ranges?: NodeConfig['ranges'];
 }

@@ -3,7 +3,12 @@ import { fileURLToPath } from 'node:url';
 import { isRecord } from '#src/base/is-record.ts';
 import { type NodeConfig, parseNodeTimingSettings } from '#src/node/settings/config.ts';
 import { parseSetting } from '#src/node/settings/setting-row.ts';
-import { CONTAINER_RUNTIME_CHOICES, CONTROLLERS_SECTION, TELEMETRY_SECTION } from '#src/node/settings/setting-table.ts';
+import {
+  CONTAINER_RUNTIME_CHOICES,
+  CONTROLLERS_SECTION,
+  nodeLabels,
+  TELEMETRY_SECTION,
+} from '#src/node/settings/setting-table.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { CommonNodeSettings } from './first-start.ts';
 import {
@@ -44,11 +49,11 @@ export function readLocalClusterDefaults(path: string): LocalClusterDefaults {
   const local = mappingIn(LOCAL_DEFAULTS_FILE);
   const own = mappingIn(path);
   try {
-    const { nodes, port, runtime, times, telemetry, controllers, ...others } = { ...local, ...own };
+    const { nodes, port, runtime, times, telemetry, controllers, labels, ...others } = { ...local, ...own };
     const [unknown] = Object.keys(others);
     if (unknown !== undefined)
       throw new UsageError(
-        `'${unknown}' is not a setting; the settings are nodes, port, runtime, times, telemetry, controllers`,
+        `'${unknown}' is not a setting; the settings are nodes, port, runtime, times, telemetry, controllers, labels`,
       );
     const isPart = typeof times === 'object' && !Array.isArray(times);
     const given: ParsedFlags = {
@@ -65,6 +70,7 @@ export function readLocalClusterDefaults(path: string): LocalClusterDefaults {
         ...(controllers === undefined
           ? {}
           : { controllers: parseSetting(CONTROLLERS_SECTION, controllers, 'controllers') }),
+        ...(labels === undefined ? {} : { labels: nodeLabels(labels, 'labels') }),
       },
     };
   } catch (error) {
@@ -102,7 +108,7 @@ export const buildUpCommandFlags = ({ nodes, port, runtime }: LocalClusterDefaul
     type: 'string',
     value: 'FILE',
     meaning:
-      'for the first start: nodes, port, runtime, times, telemetry and controllers, in place of cluster-config/local.yaml',
+      'for the first start: nodes, port, runtime, times, telemetry, controllers and labels, in place of cluster-config/local.yaml',
   },
   ...settingFlags('pod-range', 'service-range'),
   faults: {

@@ -134,7 +134,7 @@ const IMAGES_SECTION = settingSection(
 );
 
 /** The API would keep refusing a Node object with an invalid label, and the node would never become ready. */
-function nodeLabels(value: unknown, field: string): Record<string, string> {
+export function nodeLabels(value: unknown, field: string): Record<string, string> {
   const labels = mapValidator(stringValidator)(value, field);
   for (const [key, text] of Object.entries(labels)) {
     const [wrong] = [...qualifiedNameErrors(key), ...labelValueErrors(text)];
