@@ -2,7 +2,13 @@
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { ALL_ADDRESSES_ENTRANCE, ingressStatusAddresses, siteAddressesFor } from '#src/network/ingress/announce.ts';
+import {
+  ALL_ADDRESSES_ENTRANCE,
+  INGRESS_FAILED_PORTS_ANNOTATION,
+  ingressStatusAddresses,
+  nodeThatLacksPort,
+  siteAddressesFor,
+} from '#src/network/ingress/announce.ts';
 import { isCertificateNameFor } from './certificates.ts';
 import { siteAddressPortName } from '#src/network/ingress/class/site-entrance.ts';
 import { serviceOfGateway } from '#src/network/ingress/gateway/addresses.ts';
@@ -82,7 +88,7 @@ export async function withSiteAddresses(
   }
   if (lacking !== undefined) {
     const { place, holder, port } = lacking;
-    const cause = words`the proxy of ${holder}, which holds the sites' address, cannot open port ${port} there`;
+    const cause = words`the proxy of ${holder} cannot open port ${port} at the site's address`;
     return {
       ...site,
       state: `not served at ${place}`,
@@ -123,6 +129,17 @@ function lackingPortsOf(nodes: readonly Node[], entrance: SiteEntrance) {
   });
 }
 
+/** A class that answers at several nodes' addresses is served while one of them has the port. */
+function portsLackingOnNodes(nodes: readonly Node[], entrance: SiteEntrance) {
+  if (entrance.ports === undefined) return [];
+  const ips = ingressStatusAddresses(nodes, entrance).map(({ ip = '' }) => ip);
+  return tcpPortsOf(entrance).flatMap((port) => {
+    const [holder, ...others] = ips.map((ip) => nodeThatLacksPort(nodes, ip, port));
+    if (holder === undefined || others.includes(undefined)) return [];
+    return { holder, port: siteAddressPortName({ port, protocol: 'TCP' }), place: `${ips[0]}:${port}` };
+  });
+}
+
 const listNodes = async (system: ExplainerObjectReader): Promise<readonly Node[]> =>
   (await unlessForbidden(system.list<Node>('nodes', ''))) ?? [];
 
@@ -148,7 +165,7 @@ function judgeAddresses(nodes: readonly Node[], entrances: readonly SiteEntrance
   const closed = standings.find(({ lost }) => lost.length > 0);
   const doubts = standings.flatMap(({ ip, unknown }) => (unknown.length > 0 ? describeUnknownPorts(ip, unknown) : []));
   const ofNodes = entrances.map((entrance) => deadNodeAddressesOf(nodes, entrance));
-  const [lacking] = entrances.flatMap((entrance) => lackingPortsOf(nodes, entrance));
+  const [lacking] = entrances.flatMap((one) => [...lackingPortsOf(nodes, one), ...portsLackingOnNodes(nodes, one)]);
   const deadAddresses = [...new Set([unheld ?? [], closed?.place ?? [], lacking?.place ?? [], ...ofNodes].flat())];
   return {
     moving: standings.map(({ ip }) => ip),
@@ -166,7 +183,9 @@ export async function deadAddressesOfSite(
   system: ExplainerObjectReader,
 ): Promise<string[]> {
   const nodes = await listNodes(system);
-  const lacksPorts = [...serversBySiteAddress(nodes).values()].some((servers) => siteAddressHolder(servers)?.lacking);
+  const lacksPorts =
+    nodes.some(({ metadata }) => metadata.annotations?.[INGRESS_FAILED_PORTS_ANNOTATION] !== undefined) ||
+    [...serversBySiteAddress(nodes).values()].some((servers) => siteAddressHolder(servers)?.lacking);
   if (!lacksPorts && judgeAddresses(nodes, [ALL_ADDRESSES_ENTRANCE]).deadAddresses.length === 0) return [];
   const type = kind === 'Ingress' ? 'ingresses' : `${kind.toLowerCase()}s.${GATEWAY_API_GROUP}`;
   const { object } = (await system.find(type, name, namespace)) ?? {};

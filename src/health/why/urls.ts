@@ -91,6 +91,11 @@ export function explainUrlRouting(url: URL, facts: UrlExplanationInputs): UrlRou
   if (at !== undefined && answersAtSiteAddress(route.handling.entrance ?? {}, at.replace(/:\d+$/, '')))
     return ends(false, `the proxy of ${lackingOn}, which holds the sites' address, cannot listen at ${at}`);
 
+  const failedOn = [...new Set(match.ways.flatMap((way) => way.failedOn ?? []))];
+  const failure = `the proxy of node ${some(failedOn)} cannot open port ${match.ways[0]?.port}`;
+  if (match.ways.every((way) => way.failedOn !== undefined)) return ends(false, failure);
+  if (failedOn.length > 0) steps.push(failure);
+
   const closedOn = [...new Set(match.ways.flatMap((way) => way.closedOn ?? []))];
   const closure = `the firewall of node ${some(closedOn)} closes port ${match.ways[0]?.port}`;
   if (match.ways.every((way) => way.closedOn !== undefined)) return ends(false, closure);

@@ -23,6 +23,8 @@ import { answersAtSiteAddress } from './class/site-entrance.ts';
 export const INGRESS_PORTS_ANNOTATION = 'kontiki/ingress-ports';
 /** The addresses of `ingress.addresses` at which a node serves Ingresses, separated by commas. */
 export const INGRESS_ADDRESSES_ANNOTATION = 'kontiki/ingress-addresses';
+/** The further ports that a node's proxy has failed to open at the node's own address, separated by commas. */
+export const INGRESS_FAILED_PORTS_ANNOTATION = 'kontiki/ingress-failed-ports';
 const USUAL = '80,443';
 
 export const INGRESS_ADDRESS_CLOSED: ProblemKind = {
@@ -35,6 +37,15 @@ export const INGRESS_ADDRESS_CLOSED: ProblemKind = {
 /** Returns the addresses that a node has opened for visitors beside its own. */
 export const listedIngressAddressesOf = ({ metadata }: Node): string[] =>
   (metadata.annotations?.[INGRESS_ADDRESSES_ANNOTATION] ?? '').split(',').filter((one) => isIpv4(one) || isIpv6(one));
+
+/** Returns the name of the node whose own address this is, if its proxy has failed to open the port there. */
+export function nodeThatLacksPort(nodes: readonly Node[], ip: string, port: number): string | undefined {
+  const here = nodes.filter((node) => nodeInternalIpOf(node) === ip);
+  const lacks = ({ metadata }: Node): boolean =>
+    metadata.annotations?.[INGRESS_FAILED_PORTS_ANNOTATION]?.split(',').includes(String(port)) === true;
+  // Of the nodes that share a machine, only one can have the port.
+  return here.every(lacks) ? here[0]?.metadata.name : undefined;
+}
 
 /**
  * Returns the load balancer addresses for an Ingress's status. Nodes on one machine may share an address and differ in

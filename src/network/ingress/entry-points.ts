@@ -13,7 +13,12 @@ import {
   type SiteAddressStanding,
   siteAddressStanding,
 } from '../site-address/claims.ts';
-import { INGRESS_PORTS_ANNOTATION, ingressStatusAddresses, listedIngressAddressesOf } from './announce.ts';
+import {
+  INGRESS_PORTS_ANNOTATION,
+  ingressStatusAddresses,
+  listedIngressAddressesOf,
+  nodeThatLacksPort,
+} from './announce.ts';
 import {
   GATEWAY_PORTS_ANNOTATION,
   gatewayProxyPortOf,
@@ -54,6 +59,8 @@ export interface IngressEntryPoint {
   siteAddress?: { ip: string; standing: SiteAddressStanding };
   /** Set at the sites' address, to its holder, if that server's proxy failed to open this port there. */
   lackingOn?: string;
+  /** Set at a node's own address, to that node, if its proxy failed to open this port of a class. */
+  failedOn?: string | undefined;
 }
 
 /** The objects of Gateway API, and what they refer to. */
@@ -170,6 +177,7 @@ export function listClassEntryPoints({ routes }: RoutingTable, nodes: readonly N
       listenersOfEntrance(entrance).map((listener) => ({
         ...withLackingPort(wayTo(ip, listener.port, listener), nodes),
         isForIngresses: true,
+        failedOn: nodeThatLacksPort(nodes, ip, listener.port),
       })),
     ),
   );

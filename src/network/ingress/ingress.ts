@@ -28,6 +28,7 @@ import { INGRESS_READS_AGENTS_ANNOTATION, ingressAgentsOf } from './agents.ts';
 import {
   createIngressPortsAnnotationWriter,
   INGRESS_ADDRESSES_ANNOTATION,
+  INGRESS_FAILED_PORTS_ANNOTATION,
   INGRESS_PORTS_ANNOTATION,
 } from './announce.ts';
 import { createGatewayController } from './gateway/gateway.ts';
@@ -55,6 +56,8 @@ import { createSiteVisitor, type SiteVisitor } from './visits/schedule.ts';
 import { SITE_ADDRESS_ANNOTATION } from '../site-address/claims.ts';
 import { isNodeSilent } from '../node-facts.ts';
 
+/** Bounds the annotation. */
+const FAILED_PORTS_MAX = 64;
 /** The resync interval, which is the same as for the Service rules. Nothing is sent if nothing has changed. */
 const REPAIR_MS = 60_000;
 /**
@@ -147,9 +150,11 @@ export function createIngressController(options: IngressControllerOptions): Ingr
     annotation: INGRESS_PORTS_ANNOTATION,
     what: 'the published Ingress ports of this node',
   });
+  let failedPorts: string | undefined;
   const announce = (): void =>
     announcer.say(ports, {
       [INGRESS_ADDRESSES_ANNOTATION]: addresses,
+      [INGRESS_FAILED_PORTS_ANNOTATION]: ports && failedPorts,
       [INGRESS_READS_AGENTS_ANNOTATION]: ports && 'true',
       // A server that no longer has the setting withdraws its claim.
       ...(settings.siteAddress === undefined && { [SITE_ADDRESS_ANNOTATION]: undefined }),
@@ -170,7 +175,11 @@ export function createIngressController(options: IngressControllerOptions): Ingr
       // The routing table is rebuilt, because Gateway listeners may use the same ports.
       applier.changed();
     },
-    onListeners: (problems) => gateways.noteListeners(problems),
+    onListeners(problems) {
+      gateways.noteListeners(problems);
+      failedPorts = Object.keys(problems).slice(0, FAILED_PORTS_MAX).join() || undefined;
+      if (ports !== undefined) announce();
+    },
     onCertificates: (problems) => keeper.noteCertificates(problems),
   });
   const visits = visitorOf(options, ledger, runner);

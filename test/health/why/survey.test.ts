@@ -680,5 +680,21 @@ test("the routes at a port that the holder of the sites' address lacks are down,
       'gw: Visitors who are sent to 192.0.2.100:8080 may get no answer.',
     ],
   );
-  t.regex(messages[0]?.cause ?? '', /the proxy of n1, which holds the sites' address, cannot open port 8080\/TCP/);
+  t.regex(messages[0]?.cause ?? '', /the proxy of n1 cannot open port 8080\/TCP at the site's address/);
+});
+
+test('the site of a class is down if no node can open its port', async (t) => {
+  const annotations = { 'kontiki/listen-ports': '8081,8444' };
+  const ingressclasses = [{ metadata: { name: 'kontiki', annotations }, spec: { controller: 'kontiki/ingress' } }];
+  const told = async (...failed: string[]): Promise<unknown[]> => {
+    const nodes = failed.map((ports, at) => {
+      const node = proxyNode(at + 1);
+      node.metadata.annotations!['kontiki/ingress-failed-ports'] = ports;
+      return node;
+    });
+    const messages = await messagesOf({ ...site, ingressclasses, nodes }, [visitedBy('n1', {})]);
+    return messages.map(({ visitors }) => visitors);
+  };
+  t.deepEqual(await told('8081', '8081,9000'), ['Visitors may get no answer at 192.0.2.1:8081.']);
+  t.deepEqual(await told('8081', '9000'), []);
 });
