@@ -1,9 +1,11 @@
-/** The checks before a release: its version and commit are true of its files, and its Node.js has all fixes. */
+/** The checks before a release: its version and commit are true of its files, its long tests have passed, and its Node.js has all fixes. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessageOf } from '../src/base/fault.ts';
 import { KONTIKI_VERSION } from '../src/node/version.ts';
+import type { Suite } from '../test/scripts/parts.ts';
+import { LEDGER_FOLDER, PassLedger } from '../test/scripts/pass-ledger.ts';
 
 /** Returns why the checkout in `root` must not be released as `tag`, or undefined. The tag need not exist yet. */
 export function whyNotReleasable(root: string, tag: string): string | undefined {
@@ -17,6 +19,17 @@ export function whyNotReleasable(root: string, tag: string): string | undefined 
     return `the tag ${tag} names another commit; check it out, or raise the version`;
   const changes = git('status', '--porcelain');
   return changes === '' ? undefined : `these files differ from the commit; commit or remove them:\n${changes}`;
+}
+
+/** Names the parts of a long suite that have not passed on a commit after `lastRelease`, or returns undefined. */
+export function whyTestsAreStale(suite: Suite, lastRelease: string): string | undefined {
+  const ages = new PassLedger(suite).ages(lastRelease);
+  const stale = suite.parts.map(({ name }) => name).filter((name) => !ages.has(name));
+  if (stale.length === 0) return undefined;
+  return (
+    `${stale.length} of ${suite.parts.length} long tests have not passed since the last release, ${lastRelease}; ` +
+    `run this, and commit ${LEDGER_FOLDER}:\n.ci/run test:${suite.name} ${stale.join(' ')}`
+  );
 }
 
 /** Returns the versions that the registry has of a package. */

@@ -22,6 +22,8 @@ jobs:
         with:
           # The install scripts of npm packages must not find a token that can write.
           persist-credentials: false
+          # The passes of the long tests are looked up in the history.
+          fetch-depth: 0
       - name: Build
         # The image takes its libraries and tools from the build machine, so this is the Debian on which CI tests.
         run: |

@@ -1,12 +1,14 @@
 /** Tests how `test:long` and `test:kubernetes` run in parts, with tiny programs in a repository of their own. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { type PartRequest, runInParts } from '#test/scripts/parts.ts';
+import { LEDGER_FOLDER, PassLedger } from '#test/scripts/pass-ledger.ts';
 import { needs } from '#test/support/needs.ts';
 import { onPath } from '#test/support/on-path.ts';
+import { whyTestsAreStale } from '../../.build/release-guard.ts';
 
 const withGit = needs('git', onPath('git') !== undefined, { serial: true });
 const SKIPS = `require(${JSON.stringify(join(import.meta.dirname, '../support/skipped.ts'))}).noteSkipped('qemu')`;
@@ -15,34 +17,33 @@ function suiteOf(t: ExecutionContext, programs: Record<string, string>) {
   const root = mkdtempSync(join(tmpdir(), 'kontiki-parts-'));
   t.teardown(() => rmSync(root, { recursive: true }));
   const git = (...args: string[]) =>
-    execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@b', ...args], { cwd: root });
+    execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@b', ...args], { cwd: root, encoding: 'utf8' }).trim();
   const edit = (text: string): void => writeFileSync(join(root, 'source'), text);
   git('init', '-q');
   edit('first');
-  git('add', 'source');
+  mkdirSync(join(root, LEDGER_FOLDER), { recursive: true });
+  writeFileSync(join(root, LEDGER_FOLDER, 'tiny.txt'), '');
+  git('add', '.');
   git('commit', '-qm', 'first');
   const parts = Object.entries(programs).map(([name, program]) => ({
     name,
     args: (seed: number) => ['-e', `fs.appendFileSync('ran', '${name}:${seed} '); ${program}`],
   }));
+  const suite = { name: 'tiny', root, parts };
   const run = async (request: Partial<PartRequest> = {}) => {
     const lines: string[] = [];
     writeFileSync(join(root, 'ran'), '');
-    const code = await runInParts(
-      { name: 'tiny', root, parts },
-      { names: [], ...request },
-      (line: string) => void lines.push(line),
-    );
+    const code = await runInParts(suite, { names: [], ...request }, (line: string) => void lines.push(line));
     return { code, ran: readFileSync(join(root, 'ran'), 'utf8').trim(), last: lines.at(-1) };
   };
-  return { run, git, edit };
+  return { run, git, edit, suite };
 }
 
 withGit('a run in parts resumes with the same seed, and repeats only the parts that have not passed', async (t) => {
   const { run } = suiteOf(t, { 'a/good': '', 'a/skips': SKIPS, also: 'process.exit(3)' });
   t.like(await run({ names: ['a'], seed: '7' }), { code: 2, ran: 'a/good:7 a/skips:7' });
   t.like(await run({ list: true }), { ran: '', last: '1 passed, 0 failed, 1 skipped, 1 not run' });
-  t.deepEqual(await run(), { code: 1, ran: 'a/skips:7 also:7', last: '1 passed, 1 failed, 1 skipped, 0 not run' });
+  t.deepEqual(await run(), { code: 1, ran: 'also:7 a/skips:7', last: '1 passed, 1 failed, 1 skipped, 0 not run' });
   t.like(await run({ names: ['a/good'], again: true }), { code: 0, ran: 'a/good:7' });
 });
 
@@ -55,6 +56,45 @@ withGit('a part that has passed runs again after an edit, on another commit, and
   t.like(await run({ seed: '1' }), { ran: 'good:1' });
   t.like(await run({ seed: '2' }), { ran: 'good:2' });
 });
+
+withGit('the part that has never passed runs first, and then the one whose pass is the oldest', async (t) => {
+  const { run, git } = suiteOf(t, { a: '', b: '', c: '' });
+  for (const name of ['b', 'a']) {
+    await run({ names: [name] });
+    git('commit', '-qam', name);
+  }
+  t.like(await run({ seed: '1' }), { code: 0, ran: 'c:1 b:1 a:1' });
+});
+
+withGit(
+  'with --minutes, a part that is known not to fit is left out, and one that outlasts them is stopped',
+  async (t) => {
+    const { run, git, suite } = suiteOf(t, { endless: 'setInterval(() => {}, 1000)', hour: '', short: '' });
+    new PassLedger(suite).record('hour', { commit: git('rev-parse', '--short=12', 'HEAD'), seconds: 3600 });
+    t.like(await run({ names: ['hour', 'short'], seed: '1', minutes: '59' }), { code: 2, ran: 'short:1' });
+    t.like(await run({ minutes: '0.01' }), { code: 2, last: '1 passed, 0 failed, 0 skipped, 2 not run' });
+  },
+);
+
+withGit(
+  'a release takes only passes on its own commits since the last release that no failure has followed',
+  async (t) => {
+    const breaks = "process.exit(Number(fs.readFileSync('source', 'utf8') === 'third'))";
+    const { run, git, edit, suite } = suiteOf(t, { breaks, dirty: '', good: '', old: '', rewritten: '', skips: SKIPS });
+    const released = git('rev-parse', 'HEAD');
+    await run({ names: ['old'] });
+    git('commit', '-qam', 'second');
+    await run({ names: ['rewritten'] });
+    git('commit', '--amend', '-qam', 'second, amended');
+    await run({ names: ['breaks', 'good', 'skips'] });
+    edit('third');
+    await run({ names: ['dirty'] });
+    git('commit', '-qam', 'third');
+    await run({ names: ['breaks'] });
+    t.regex(whyTestsAreStale(suite, released) ?? '', /^5 of 6 .*test:tiny breaks dirty old rewritten skips$/s);
+    t.is(whyTestsAreStale({ ...suite, parts: suite.parts.slice(2, 3) }, released), undefined);
+  },
+);
 
 for (const [when, program] of [
   ['it is interrupted', 'process.kill(process.ppid); setTimeout(() => {}, 60_000)'],
@@ -69,8 +109,8 @@ for (const [when, program] of [
     });
   });
 
-withGit('a run in parts refuses an unknown part, and a number of jobs or a seed that is none', async (t) => {
+withGit('a run in parts refuses an unknown part, and a number of jobs, a seed or a time that is none', async (t) => {
   const { run } = suiteOf(t, { good: '' });
-  for (const request of [{ names: ['good', 'goo'] }, { jobs: '0' }, { seed: 'x' }])
+  for (const request of [{ names: ['good', 'goo'] }, { jobs: '0' }, { seed: 'x' }, { minutes: '1h' }])
     t.like(await run(request), { code: 2, ran: '' });
 });

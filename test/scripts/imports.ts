@@ -7,6 +7,7 @@ import { dirname, join, normalize, relative } from 'node:path';
 
 const FOLDERS = ['src', 'actors', 'test', 'cluster-config', 'docs', '.build', '.ci'];
 const IS_SOURCE = /\.(?:ts|tsx|js|mjs)$/;
+const IMPORT = /^import [^;]*;|^export [^;=]* from '.*';|\bimport\('.*'\)/gm;
 /**
  * The program's entry file. Code in src/ that names it only starts it as a separate process, so that does not count as
  * an import.
@@ -24,9 +25,9 @@ export interface Imports {
 
 /**
  * Reads the import graph of the files in `folders`; other files are ignored. All paths, given and returned, are
- * relative to `root`.
+ * relative to `root`. With `onlyImports`, naming a file or its folder in another way does not count.
  */
-export function readImports(root: string, folders: readonly string[] = FOLDERS): Imports {
+export function readImports(root: string, folders: readonly string[] = FOLDERS, { onlyImports = false } = {}): Imports {
   const files = new Set<string>();
   const filesIn = new Map<string, string[]>();
   for (const folder of folders)
@@ -39,7 +40,8 @@ export function readImports(root: string, folders: readonly string[] = FOLDERS):
   const usersOf = new Map<string, string[]>();
   for (const file of files) {
     if (!IS_SOURCE.test(file)) continue;
-    const source = readFileSync(join(root, file), 'utf8');
+    const text = readFileSync(join(root, file), 'utf8');
+    const source = onlyImports ? (text.match(IMPORT) ?? []).join('\n') : text;
     for (const used of namedBy(file, source, { files, filesIn })) append(usersOf, used, file);
   }
   return {

@@ -6,6 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { COMMIT_DIGITS, LEDGER_FOLDER } from './pass-ledger.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -35,6 +36,11 @@ export class PartResults {
     writeJson(seedFile, this.seed);
   }
 
+  /** Undefined if the sources differ from their commit. */
+  get commit(): string | undefined {
+    return this.#sources.length === COMMIT_DIGITS ? this.#sources : undefined;
+  }
+
   /** False once the sources have changed. */
   isCurrent(): boolean {
     return identifySources(this.#root) === this.#sources;
@@ -57,8 +63,8 @@ export class PartResults {
 function identifySources(root: string): string {
   const git = (...args: string[]): string =>
     execFileSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: Infinity }).trim();
-  const commit = git('rev-parse', '--short=12', 'HEAD');
-  const changes = git('diff', '--no-ext-diff', 'HEAD');
+  const commit = git('rev-parse', 'HEAD').slice(0, COMMIT_DIGITS);
+  const changes = git('diff', '--no-ext-diff', 'HEAD', '--', `:!${LEDGER_FOLDER}`);
   return changes === '' ? commit : `${commit}+${hash('sha256', changes).slice(0, 8)}`;
 }
 

@@ -1,16 +1,18 @@
 /**
  * Runs a suite that takes hours in parts, for `test:long` and `test:kubernetes`. A part is a command. One that has passed
- * on the present sources is not run again, so the same command line continues an interrupted run.
- * Read next: part-results.ts (what is kept), long.ts, test/kubernetes/run.ts.
+ * on the present sources is not run again, so the same command line continues an interrupted run. The stalest part runs first.
+ * Read next: part-results.ts and pass-ledger.ts (what is kept), long-suite.ts, test/kubernetes/run.ts.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { describeSkipped, readSkipped, SKIPPED_FILE_VARIABLE } from '#test/support/skipped.ts';
 import { type PartResult, PartResults } from './part-results.ts';
+import { PassLedger } from './pass-ledger.ts';
 
 /** A part that takes longer is taken to hang. */
 const PART_MINUTES_MAX = 90;
+const RUN_MINUTES_MAX = 10_000;
 const FAILURE_LINES = 80;
 const SEED_MAX = 1_000_000;
 
@@ -35,6 +37,7 @@ export const PART_OPTIONS = {
   again: { type: 'boolean' },
   jobs: { type: 'string' },
   seed: { type: 'string' },
+  minutes: { type: 'string' },
 } as const;
 
 export interface PartRequest {
@@ -43,6 +46,7 @@ export interface PartRequest {
   again?: boolean;
   jobs?: string;
   seed?: string;
+  minutes?: string;
 }
 
 /** Returns the exit code: 0 if all requested parts have passed, 1 if one has failed, and otherwise 2. */
@@ -52,19 +56,26 @@ export async function runInParts(suite: Suite, request: PartRequest, print = con
     print(mistake);
     return 2;
   }
-  const { names, list, again, jobs = '1', seed } = request;
+  const { names, list, again, jobs = '1', seed, minutes = RUN_MINUTES_MAX } = request;
   const chosen = names.length === 0 ? suite.parts : [...new Set(names.flatMap((name) => selectParts(suite, name)))];
   const results = new PartResults(suite, seed === undefined ? undefined : Number(seed));
   print(`test:${suite.name} with --seed ${results.seed}; results and logs are in ${results.folder}`);
+  const ledger = new PassLedger(suite);
   if (!list) {
+    if (results.commit === undefined) print('the sources differ from their commit, so no pass counts for a release');
+    const run = { suite, results, ledger, print };
     const due = chosen.filter(({ name }) => again || results.read(name)?.outcome !== 'passed');
-    await runParts({ suite, results, print }, due, Number(jobs));
+    await runParts(run, stalestFirst(run, due), { jobs: Number(jobs), budgetMs: Number(minutes) * 60_000 });
   }
   const rows = chosen.map(({ name }) => ({ name, result: results.read(name) }));
   const count = (outcome?: PartResult['outcome']): number =>
     rows.filter(({ result }) => result?.outcome === outcome).length;
   print('');
-  for (const { name, result } of rows) print(formatRow(name, result));
+  const ages = ledger.ages();
+  for (const { name, result } of rows) {
+    const age = result?.outcome === 'passed' ? undefined : ages.get(name);
+    print(formatRow(name, result) + (age === undefined ? '' : ` (commits since its last pass: ${age})`));
+  }
   for (const line of describeSkipped(rows.flatMap(({ result }) => result?.needs ?? []))) print(line);
   print(`${count('passed')} passed, ${count('failed')} failed, ${count('skipped')} skipped, ${count()} not run`);
   if (list || count('passed') === rows.length) return 0;
@@ -74,12 +85,14 @@ export async function runInParts(suite: Suite, request: PartRequest, print = con
 const selectParts = ({ parts }: Suite, wanted: string): SuitePart[] =>
   parts.filter(({ name }) => name === wanted || name.startsWith(`${wanted}/`));
 
-function findMistake(suite: Suite, { names, jobs = '1', seed = '0' }: PartRequest): string | undefined {
+function findMistake(suite: Suite, { names, jobs = '1', seed = '0', minutes = '1' }: PartRequest): string | undefined {
   const unknown = names.find((name) => selectParts(suite, name).length === 0);
   if (unknown !== undefined) return `there is no part '${unknown}'; --list shows the parts`;
   if (!/^[1-9]\d*$/.test(jobs)) return `--jobs is '${jobs}'; it must be a whole number above 0`;
   if (!/^\d+$/.test(seed) || Number(seed) > SEED_MAX)
     return `--seed is '${seed}'; it must be a whole number from 0 to ${SEED_MAX}`;
+  if (!(Number(minutes) > 0 && Number(minutes) <= RUN_MINUTES_MAX))
+    return `--minutes is '${minutes}'; it must be a number above 0, up to ${RUN_MINUTES_MAX}`;
   return undefined;
 }
 
@@ -91,16 +104,33 @@ function formatRow(name: string, result: PartResult | undefined): string {
 interface Run {
   suite: Suite;
   results: PartResults;
+  ledger: PassLedger;
   print: (line: string) => void;
 }
 
-async function runParts(run: Run, parts: readonly SuitePart[], jobs: number): Promise<void> {
-  const { results, print } = run;
+/** Parts that have had their try on these sources come last, since they would use up every short run. */
+function stalestFirst({ results, ledger }: Run, parts: readonly SuitePart[]): SuitePart[] {
+  const ages = ledger.ages();
+  const stalenessOf = ({ name }: SuitePart): number =>
+    existsSync(results.pathOf(name, 'log')) ? -1 : (ages.get(name) ?? Number.MAX_SAFE_INTEGER);
+  return parts.toSorted((a, b) => stalenessOf(b) - stalenessOf(a));
+}
+
+async function runParts(
+  run: Run,
+  parts: readonly SuitePart[],
+  { jobs, budgetMs }: { jobs: number; budgetMs: number },
+): Promise<void> {
+  const { results, ledger, print } = run;
+  const { commit } = results;
+  const passes = ledger.read();
+  const endMs = performance.now() + budgetMs;
   const stopped = new AbortController();
   const stop = (): void => stopped.abort();
   const waiting = parts.values();
   const work = async (): Promise<void> => {
     for (const part of waiting) {
+      if (performance.now() + (passes.get(part.name)?.seconds ?? 0) * 1000 > endMs) continue;
       print(`--- ${part.name}`);
       const result = await runPart(run, part, stopped.signal);
       if (stopped.signal.aborted) return;
@@ -109,13 +139,17 @@ async function runParts(run: Run, parts: readonly SuitePart[], jobs: number): Pr
         return stop();
       }
       results.write(part.name, result);
+      if (commit !== undefined && result.outcome !== 'skipped')
+        ledger.record(part.name, result.outcome === 'passed' ? { commit, seconds: result.seconds } : undefined);
       if (result.outcome === 'failed')
         print(readFileSync(results.pathOf(part.name, 'log'), 'utf8').split('\n').slice(-FAILURE_LINES).join('\n'));
       print(formatRow(part.name, result));
     }
   };
+  const timer = setTimeout(stop, budgetMs);
   process.on('SIGINT', stop).on('SIGTERM', stop);
   await Promise.all(Array.from({ length: Math.min(jobs, parts.length) }, work));
+  clearTimeout(timer);
   process.off('SIGINT', stop).off('SIGTERM', stop);
 }
 

@@ -1,0 +1,55 @@
+/**
+ * The parts of `npm run test:long`: each `*.long.test.ts`, and each test file that does more in a long run, which it
+ * learns from test/sim/seeds.ts. The other files would only repeat `npm run test:all`.
+ */
+import { fileURLToPath } from 'node:url';
+import { tierOf } from '#test/runner/tiers.ts';
+import { readImports } from './imports.ts';
+import type { Suite, SuitePart } from './parts.ts';
+
+const ROOT = fileURLToPath(new URL('../../', import.meta.url));
+
+/** Files that take too long for one part, with patterns for AVA's --match. The tests that match none form the part `rest`. */
+const SPLIT: Record<string, Record<string, string>> = {
+  'e2e/machines': { five: 'on five machines*', unprivileged: 'without root*' },
+  'e2e/same-life': { docker: 'with the docker runtime*' },
+  'e2e/volume-upgrade.long': { '0.3.0': 'from 0.3.0*', '0.4.0': 'from 0.4.0*' },
+  'lab/real-controller': { typescript: '*of the TypeScript operator*', kopf: 'the kopf operator*' },
+  'sim/node-faults': { hostile: '*hostile seeds*' },
+  'search/worlds': {
+    seed: '*--search --seed*',
+    exhaustive: '*--search --exhaustive*',
+    mutants: '*--search --mutants*',
+  },
+};
+
+function partsOf(file: string): SuitePart[] {
+  const name = file.slice('test/'.length).replace(/(?:\.(?:sim|integration|e2e))?\.test\.ts$/, '');
+  const matching = (patterns: string[]) => () => [
+    'node_modules/.bin/ava',
+    '--timeout=60m',
+    file,
+    ...patterns.map((pattern) => `--match=${pattern}`),
+  ];
+  const pieces = Object.entries(SPLIT[name] ?? {});
+  if (pieces.length === 0) return [{ name, args: matching([]) }];
+  return [
+    ...pieces.map(([piece, pattern]) => ({ name: `${name}/${piece}`, args: matching([pattern]) })),
+    { name: `${name}/rest`, args: matching(pieces.map(([, pattern]) => `!${pattern}`)) },
+  ];
+}
+
+const environment = (seed: number): Record<string, string> => ({
+  KONTIKI_SEEDS: '200',
+  KONTIKI_PROPERTY_SEED: String(seed),
+});
+
+export function readLongSuite(): Suite {
+  const imports = readImports(ROOT, ['test'], { onlyImports: true });
+  const doingMore = imports.noticing(['test/sim/seeds.ts']);
+  const parts = imports.tests
+    .filter((file) => tierOf(file) === 'long' || doingMore.has(file))
+    .toSorted()
+    .flatMap(partsOf);
+  return { name: 'long', root: ROOT, parts, environment };
+}

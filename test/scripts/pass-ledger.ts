@@ -1,0 +1,63 @@
+/**
+ * The tracked file that says at which commit each part of a long suite last passed, and how many seconds it took. It has a
+ * line for each part, so that git can merge the runs of several machines.
+ */
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+export const LEDGER_FOLDER = 'test/passed';
+export const COMMIT_DIGITS = 12;
+const LINE = new RegExp(`^([0-9a-f]{${COMMIT_DIGITS}}) +(\\d+) s  (\\S+)$`);
+
+export interface Pass {
+  commit: string;
+  seconds: number;
+}
+
+export class PassLedger {
+  readonly #root: string;
+  readonly #file: string;
+
+  constructor({ root, name }: { root: string; name: string }) {
+    this.#root = root;
+    this.#file = join(root, LEDGER_FOLDER, `${name}.txt`);
+  }
+
+  read(): Map<string, Pass> {
+    const lines = existsSync(this.#file) ? readFileSync(this.#file, 'utf8').split(/\r?\n/).filter(Boolean) : [];
+    return new Map(
+      lines.map((line) => {
+        const [, commit, seconds, part] = LINE.exec(line) ?? [];
+        if (commit === undefined || part === undefined)
+          throw new Error(`${this.#file} has the line '${line}', which is not 'COMMIT SECONDS s  PART'; delete it`);
+        return [part, { commit, seconds: Number(seconds) }];
+      }),
+    );
+  }
+
+  /** Without `pass` the part has failed, and its earlier pass counts no more. */
+  record(part: string, pass: Pass | undefined): void {
+    const passes = this.read();
+    if (pass === undefined) passes.delete(part);
+    else passes.set(part, pass);
+    const lines = [...passes]
+      .toSorted(([a], [b]) => (a < b ? -1 : 1))
+      .map(([name, { commit, seconds }]) => `${commit} ${String(seconds).padStart(5)} s  ${name}\n`);
+    const draft = `${this.#file}.${process.pid}`;
+    writeFileSync(draft, lines.join(''));
+    renameSync(draft, this.#file);
+  }
+
+  /**
+   * Returns how many commits ago each part passed. A pass outside the history of HEAD was of other code, and is left out.
+   * So is one at or before the commit `after`.
+   */
+  ages(after?: string): Map<string, number> {
+    const range = after === undefined ? 'HEAD' : `${after}..HEAD`;
+    const listed = execFileSync('git', ['rev-list', range], { cwd: this.#root, encoding: 'utf8', maxBuffer: Infinity });
+    const history = listed.split('\n').map((commit) => commit.slice(0, COMMIT_DIGITS));
+    const ages = [...this.read()].map(([part, { commit }]) => [part, history.indexOf(commit)] as const);
+    return new Map(ages.filter(([, age]) => age >= 0));
+  }
+}
