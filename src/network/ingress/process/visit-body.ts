@@ -1,5 +1,5 @@
 /** Looks through the body that a visit gets, without keeping it. */
-import { brotliDecompressSync, unzipSync, zstdDecompressSync } from 'node:zlib';
+import { brotliDecompressSync, inflateRawSync, unzipSync, type ZlibOptions, zstdDecompressSync } from 'node:zlib';
 import type { VisitResponse } from '#src/network/ingress/visits/browse.ts';
 import { ERROR_PAGE_BYTES_MAX, isErrorPage } from '#src/network/ingress/visits/error-pages.ts';
 
@@ -8,8 +8,14 @@ const DECODED_BYTES_MAX = 8 * BODY_BYTES_MAX;
 const PASSWORD_FIELD = /\stype=["']?password\b/i;
 /** A visit asks for no compression, but a server that has only compressed files sends them anyway. */
 const DECODERS = new Map(
-  Object.entries({ gzip: unzipSync, deflate: unzipSync, br: brotliDecompressSync, zstd: zstdDecompressSync }),
+  Object.entries({ gzip: unzipSync, deflate: inflateEither, br: brotliDecompressSync, zstd: zstdDecompressSync }),
 );
+
+/** Some servers leave out zlib's header, and browsers accept that. */
+function inflateEither(bytes: Buffer, options: Pick<ZlibOptions, 'maxOutputLength'>): Buffer {
+  const hasHeader = bytes.length >= 2 && (bytes[0]! & 0x0f) === 8 && bytes.readUInt16BE() % 31 === 0;
+  return (hasHeader ? unzipSync : inflateRawSync)(bytes, options);
+}
 
 export class VisitBody {
   readonly #wanted: string;
@@ -34,12 +40,14 @@ export class VisitBody {
     return this.#bytes <= BODY_BYTES_MAX;
   }
 
-  end(): Pick<VisitResponse, 'hasText' | 'hasPasswordField' | 'isEmpty' | 'isErrorPage'> {
+  end(): Pick<VisitResponse, 'hasText' | 'hasPasswordField' | 'isEmpty' | 'isErrorPage' | 'isCut'> {
     const decode = DECODERS.get(this.#encoding);
     try {
-      if (decode) this.#scan(decode(Buffer.concat(this.#encoded), { maxOutputLength: DECODED_BYTES_MAX }));
-    } catch {
-      return { isEmpty: this.#bytes === 0 }; // It is too long or damaged, so it shows no text.
+      if (decode && this.#bytes > 0)
+        this.#scan(decode(Buffer.concat(this.#encoded), { maxOutputLength: DECODED_BYTES_MAX }));
+    } catch (error) {
+      const isTooLong = this.#bytes > BODY_BYTES_MAX || error instanceof RangeError;
+      return isTooLong ? { isEmpty: false } : { isCut: true };
     }
     return { ...this.#seen, isErrorPage: this.#head.length <= ERROR_PAGE_BYTES_MAX && isErrorPage(this.#head) };
   }

@@ -1,7 +1,7 @@
 /** The cluster's own visits through the real proxy, to small servers on loopback that stand in for Pods. */
 import { once } from 'node:events';
 import { get, type IncomingMessage, type ServerResponse } from 'node:http';
-import { gzipSync } from 'node:zlib';
+import { deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
 import { planVisits } from '#src/network/ingress/visits/plan.ts';
@@ -78,10 +78,11 @@ const begin =
   (type: string): Answer =>
   (_, response) =>
     void response.writeHead(200, { 'content-type': type }).write('<html>');
-const compressed =
-  (body: string): Answer =>
+const encoded =
+  (encoding: string, body: Buffer | string): Answer =>
   (_, response) =>
-    void response.writeHead(200, { 'content-encoding': 'gzip' }).end(gzipSync(body));
+    void response.writeHead(200, { 'content-encoding': encoding }).end(body);
+const compressed = (body: string): Answer => encoded('gzip', gzipSync(body));
 const leadTo =
   (path: string): Answer =>
   (request, response) =>
@@ -94,6 +95,21 @@ for (const [title, answer, route, expected] of [
   ['the expected text in two parts', inTwoParts, { visit: { text: 'Welcome' } }, { verdict: 'page' }],
   ['another text', status(200, 'It works!'), { visit: { text: 'Welcome' } }, { verdict: 'failed', flaw: 'text' }],
   ['a page that breaks off', cut, {}, { verdict: 'failed', flaw: 'cut' }],
+  [
+    'half of a compressed page',
+    encoded('gzip', gzipSync('a page').subarray(0, 14)),
+    {},
+    { verdict: 'failed', flaw: 'cut' },
+  ],
+  [
+    'a warning in front of a compressed page',
+    encoded('gzip', 'Warning: \u001f\u008b'),
+    {},
+    { verdict: 'failed', flaw: 'cut' },
+  ],
+  ['a compressed page that is too long to read', compressed('a'.repeat(9 * 2 ** 20)), {}, { verdict: 'page' }],
+  ['deflate with its header', encoded('deflate', deflateSync('Hi')), { visit: { text: 'Hi' } }, { verdict: 'page' }],
+  ['deflate without it', encoded('deflate', deflateRawSync('Hi')), { visit: { text: 'Hi' } }, { verdict: 'page' }],
   ['a page without an end', endless, {}, { verdict: 'page' }],
   ['a page that stalls', begin('text/html'), {}, { verdict: 'failed', flaw: 'timeout', status: 200 }],
   ['a stream of events', begin('text/event-stream'), {}, { verdict: 'page' }],
