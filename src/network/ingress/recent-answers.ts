@@ -50,7 +50,7 @@ export interface RequestTally {
 }
 
 /** Returns the tallies that count, the newest first. */
-export function tallyWindowOf(tallies: readonly RequestTally[]): RequestTally[] {
+export function tallyWindowOf<T extends Pick<RequestTally, 'agoMs' | 'count'>>(tallies: readonly T[]): T[] {
   let newer = 0;
   return tallies
     .toSorted((a, b) => a.agoMs - b.agoMs)

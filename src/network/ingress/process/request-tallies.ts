@@ -19,6 +19,13 @@ interface PodTallies {
   lastMs: number;
 }
 
+/** What has left the window of one Pod has left that of its route, so a busy Pod keeps six tallies and not an hour's. */
+function withoutExpired(tallies: readonly OpenTally[], nowMs: number): OpenTally[] {
+  const aged = tallies.map((tally) => ({ tally, count: tally.count, agoMs: nowMs - tally.lastMs }));
+  const kept = new Set(tallyWindowOf(aged).map(({ tally }) => tally));
+  return tallies.filter((tally) => kept.has(tally));
+}
+
 export class RequestTallies {
   readonly #pods = new Map<string, PodTallies>();
 
@@ -35,6 +42,7 @@ export class RequestTallies {
         lastMs: nowMs,
         untilMs: nowMs + SPAN_MS[isServed ? 'served' : 'failed'],
       };
+      pod.all = withoutExpired(pod.all, nowMs);
       if (pod.all.push(tally) > TALLIES_PER_POD_MAX) pod.all.shift();
       // Otherwise one success after an outage has begun would date all successes of the last minute after it.
       pod.served = isServed ? tally : undefined;
