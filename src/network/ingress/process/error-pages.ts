@@ -14,7 +14,8 @@ import {
   type RequestFieldMemo,
   type ConnectionOrigin,
 } from './downstream.ts';
-import { ForwardedExchange, type ForwardRequestOptions, type ProxyForwardContext } from './forward.ts';
+import { ForwardedExchange, type ProxyForwardContext } from './forward.ts';
+import type { ForwardRequestOptions } from './forward-order.ts';
 
 /** The routes to the error page Services. Each is created once, because the balancer caches by route. */
 const routes = new WeakMap<ErrorPages, IngressRoute>();

@@ -4,11 +4,10 @@
  * A request is retried only if no Pod can have acted on it, or if it is idempotent.
  */
 import { bodyTooLargeReply, requestBodyBytesMaxOf } from '#src/network/ingress/body-limit.ts';
-import { type HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
-import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
+import type { HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import type { IngressRoute, RouteRetryPolicy } from '#src/network/ingress/route.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { type LocalProxyReply, replyToException, sendLocalReply } from './answers.ts';
+import { replyToException, sendLocalReply } from './answers.ts';
 import type {
   ConnectionOrigin,
   DownstreamClient,
@@ -16,11 +15,12 @@ import type {
   ProxyRequest,
   ProxyResponseHead,
 } from './downstream.ts';
-import { buildAffinityCookie, type PodBalancer, type PodBalancerChoice } from './balance.ts';
+import type { PodBalancer, PodBalancerChoice } from './balance.ts';
 import { BufferedBody } from './buffered-body.ts';
 import { CLIENT_LEFT, CLIENT_STALLED } from './client-deadlines.ts';
 import { TOO_MANY_BYTES } from './client-quotas.ts';
 import { type ExchangeWait, timeoutMsOf } from './exchange-timeouts.ts';
+import type { ForwardRequestOptions, ProxyForwardOutcome } from './forward-order.ts';
 import type { MirroredRequest, RequestMirror } from './mirrored-requests.ts';
 import {
   coarseClock,
@@ -35,7 +35,7 @@ import { HTTP2_STREAM_WINDOW_BYTES } from './protocol-options.ts';
 import { isRedirectLoop } from './redirects.ts';
 import type { ArraySet, ArraySetMember } from './array-set.ts';
 import type { SpoolSpace } from './spool-space.ts';
-import { withHstsHeader } from './strict-transport.ts';
+import { forwardedResponseHead, localReplyFields } from './response-fields.ts';
 
 /** The default retry policy: try another Pod after a connection error, but not after a timeout. */
 const RETRY_DEFAULT: RouteRetryPolicy = { retriesMax: 3, onError: true, onTimeout: false, statuses: [] };
@@ -72,40 +72,6 @@ export interface ProxyForwardContext {
   routeNow: (request: ProxyRequest, origin: ConnectionOrigin) => IngressRoute | undefined;
   /** A WebSocket has its outcome only when it closes, which can be days after it has shown that its site works. */
   noteTunnel: (opened: ProxyForwardOutcome & Pick<ForwardRequestOptions, 'request' | 'route'>) => void;
-}
-
-export interface ProxyForwardOutcome {
-  status: number;
-  pool: string;
-  endpoint: string;
-  bytesIn: number;
-  bytesOut: number;
-  /** Why the proxy answered itself or asked another Pod; or, after `cut: `, why the response is incomplete. */
-  why?: string;
-  /** Set if the Pod has redirected the client to the URL that it asked for. */
-  isRedirectLoop?: true;
-  /** Where the Pod has redirected a GET. */
-  location?: string | undefined;
-  /** Set if the Pod has begun a page, and has then fallen silent or broken it off. */
-  unfinished?: 'stalled' | 'cut';
-}
-
-export interface ForwardRequestOptions {
-  request: ProxyRequest;
-  downstream: DownstreamClient;
-  route: IngressRoute;
-  /** The request to send to the Pod, before any backend-specific header changes. */
-  sent: UpstreamPodRequest;
-  beganMs: number;
-  /** The values of the client's cookies that name a Pod. */
-  sticky: readonly string[];
-  /** The request's value of `upstream-hash-by`. */
-  hashKey: string | undefined;
-  /** Applies the route's snippets to the fields of a response. */
-  edit: ((status: number, fields: readonly HttpHeaderField[]) => readonly HttpHeaderField[]) | undefined;
-  /** The fields that are added to the response. */
-  fields: readonly HttpHeaderField[];
-  done: (outcome: ProxyForwardOutcome) => void;
 }
 
 export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySetMember {
@@ -320,7 +286,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     }
     let answer: ProxyResponseHead;
     try {
-      answer = this.#answerTo(given);
+      answer = forwardedResponseHead(given, this.#order, this.#choice);
       if (status > 300 && isRedirectLoop(answer, request, downstream.origin)) this.#outcome.isRedirectLoop = true;
       if (status > 300 && status < 400 && request.method === 'GET')
         this.#outcome.location = answer.fields.list.find(({ key }) => key === 'location')?.value;
@@ -341,13 +307,6 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
       this.#link?.openTunnel();
       downstream.begin(answer);
     }
-  }
-
-  #answerTo(given: ProxyResponseHead): ProxyResponseHead {
-    const { downstream, route, edit } = this.#order;
-    const usual = withHstsHeader(this.#answerFields(given.fields), route.handling, downstream.origin);
-    const fields = edit === undefined ? usual : new OutgoingHeaderFields(edit(given.status, usual.list));
-    return fields === given.fields ? given : { ...given, fields };
   }
 
   informed(status: number, fields: OutgoingHeaderFields): void {
@@ -532,22 +491,6 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     if (link.isConnected && mayHold) this.connected();
   }
 
-  #answerFields(given: OutgoingHeaderFields): OutgoingHeaderFields {
-    const { route, fields: more } = this.#order;
-    const { affinity, responseHeaders } = route.handling;
-    const changes = this.#choice?.backend.responseHeaders;
-    const mark = this.#choice?.cookie;
-    if (more.length === 0 && mark === undefined && changes === undefined && responseHeaders === undefined) return given;
-    const fields = applyHeaderChange(applyHeaderChange(given.list, changes), responseHeaders);
-    // The Pod's cookies hold beside those of a login service, and its reasons to vary beside that of CORS.
-    const names = new Set(more.flatMap(({ key }) => (key === 'set-cookie' || key === 'vary' ? [] : key)));
-    const cookies =
-      affinity === undefined || mark === undefined
-        ? []
-        : [buildAffinityCookie(affinity, mark, this.#order.downstream.origin.isSecure)];
-    return new OutgoingHeaderFields([...fields.filter(({ key }) => !names.has(key)), ...more, ...cookies]);
-  }
-
   #forget(): void {
     this.#mayRepeat = false;
     if (this.#held.length > 0) this.#held = [];
@@ -593,22 +536,6 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     this.#link = undefined;
     link?.release(mayServe);
   }
-}
-
-/** Returns the fields of a response that the proxy sends itself, with those that its route gives to all responses. */
-export function localReplyFields(
-  { status, fields = [] }: LocalProxyReply,
-  route: IngressRoute | undefined,
-  { origin, edit }: { origin: ConnectionOrigin; edit: ForwardRequestOptions['edit'] },
-): readonly HttpHeaderField[] {
-  // The header filters of a Gateway's route concern only the responses of its Pods.
-  const change = route?.listener === undefined ? route?.handling.responseHeaders : undefined;
-  const { list } = withHstsHeader(
-    new OutgoingHeaderFields(applyHeaderChange(fields, change)),
-    route?.handling ?? {},
-    origin,
-  );
-  return edit?.(status, list) ?? list;
 }
 
 const isSameRule = (a: IngressRoute, b: IngressRoute): boolean =>

@@ -30,13 +30,9 @@ import type { ClientQuotas } from './client-quotas.ts';
 import { isAddressInRanges, isAtEntrance } from './access/address-ranges.ts';
 import { CustomErrorPageExchange } from './error-pages.ts';
 import { createExternalAuthCheck } from './external-login.ts';
-import {
-  ForwardedExchange,
-  type ForwardRequestOptions,
-  localReplyFields,
-  type ProxyForwardContext,
-  type ProxyForwardOutcome,
-} from './forward.ts';
+import { ForwardedExchange, type ProxyForwardContext } from './forward.ts';
+import type { ForwardRequestOptions, ProxyForwardOutcome } from './forward-order.ts';
+import { localReplyFields } from './response-fields.ts';
 import { createIngressRequestGate, isLocalProxyReply } from './gate.ts';
 import type { IngressPorts } from './listen.ts';
 import { createBasicAuthChecker } from './logins.ts';

@@ -9,7 +9,7 @@ import type { IngressRoute } from '#src/network/ingress/route.ts';
 import { isAtEntrance } from './access/address-ranges.ts';
 import type { ConnectionOrigin } from './downstream.ts';
 import type { PodBalancer } from './balance.ts';
-import type { ProxyForwardOutcome } from './forward.ts';
+import type { ProxyForwardOutcome } from './forward-order.ts';
 import { TLS_HANDSHAKE_MS_MAX } from './protocol-options.ts';
 
 const TRIES_MAX = 3;
