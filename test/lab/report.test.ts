@@ -80,6 +80,13 @@ test('saved results with places, work and throughput are drawn over time', (t) =
   t.true(names.includes('reads-over-time') && names.includes('writes-over-time'), names.join());
 });
 
+test('saved results keep what distorts their figures', (t) => {
+  const results = JSON.parse(
+    readFileSync(new URL('../fixtures/results-with-distortions.json', import.meta.url), 'utf8'),
+  ) as ExperimentResults;
+  t.regex(experimentWarnings(results).join(), /ended without a leader.*ended while requests waited/);
+});
+
 test('the waterfalls of saved results are drawn and listed', (t) => {
   const results = JSON.parse(
     readFileSync(new URL('../fixtures/results-with-waterfalls.json', import.meta.url), 'utf8'),

@@ -348,7 +348,9 @@ function printTables(results: ExperimentResults, { print }: VerdictWriter, compa
     virtualMs === 0 || results.origin?.target === 'local'
       ? ''
       : `, ${(virtualMs / 1000 / seconds).toFixed(0)} s of virtual time a second`;
-  print(`${experiment.name}: ${outcomes.length} runs${tookMs === 0 ? '' : ` in ${seconds.toFixed(1)} s${pace}`}\n`);
+  print(
+    `${experiment.name}: ${outcomes.length} ${outcomes.length === 1 ? 'run' : 'runs'}${tookMs === 0 ? '' : ` in ${seconds.toFixed(1)} s${pace}`}\n`,
+  );
   const tables = [
     experimentResultRows(results),
     ...(compares ? [pairedDifferenceRows(results)] : []),

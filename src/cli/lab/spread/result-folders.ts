@@ -149,7 +149,7 @@ export class ResultFolders<Run extends object> implements RunStore<Run> {
     }
     const folder = quoteShellWord(this.#folders[0]!);
     console.log(
-      `${title} is complete: ${this.#included} runs, ${this.#written} of them new, ${failed} failed; --merge ${folder} gives the verdict`,
+      `${title} is complete: ${this.#included} ${this.#included === 1 ? 'run' : 'runs'}, ${this.#written} of them new, ${failed} failed; for the verdict, --merge ${folder} and the folders of the other shards`,
     );
     return 0;
   }
