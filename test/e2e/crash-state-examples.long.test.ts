@@ -58,6 +58,7 @@ for (const [name, findings] of Object.entries(FINDINGS)) {
       const flags = [...(variant === '' ? [] : ['--variant', variant]), '--findings', lab.data, '--json', '-'];
       const { stdout, stderr } = await lab.tool('lab', 'run', file, ...flags);
       const [result] = (JSON.parse(stdout) as { results: [{ outcome: string; reasons: string[] }] }).results;
+      t.log(result.reasons[0]);
       t.is(result.outcome, at === 0 ? 'passed' : 'failed', `${result.reasons.join('; ')}\n${stderr}`);
       t.regex(result.reasons[0]!, findings[variant] ?? /^no bad state in /);
     });

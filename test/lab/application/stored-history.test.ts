@@ -3,12 +3,23 @@ import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import test from 'ava';
 import { findLostWrites } from '#src/lab/application/anomalies.ts';
+import { listApplicationFindings } from '#src/lab/application/findings.ts';
 import { applicationLanesOf } from '#src/lab/application/lanes.ts';
 import type { ApplicationRun } from '#src/lab/application/testbed.ts';
+import { MODEL_FILE, readModelExperiment } from '#test/support/application-model.ts';
+
+function readHistory(name: string): ApplicationRun {
+  const file = readFileSync(new URL(`../../fixtures/${name}.json.gz`, import.meta.url));
+  return JSON.parse(gunzipSync(file).toString()) as ApplicationRun;
+}
+
+test('a stored history keeps an answer that nobody has written', (t) => {
+  const run = readHistory('application-history-with-invented');
+  t.like(listApplicationFindings(readModelExperiment(MODEL_FILE), run), [{ kind: 'invented', fault: 0 }]);
+});
 
 test('a stored history keeps its lost writes, the complaints of its reads, and the readiness of its Pod', (t) => {
-  const file = readFileSync(new URL('../../fixtures/application-history.json.gz', import.meta.url));
-  const run = JSON.parse(gunzipSync(file).toString()) as ApplicationRun;
+  const run = readHistory('application-history');
   t.is([...findLostWrites(run).values()].flat().length, 31);
   t.is(run.reads.filter(({ hasComplained }) => hasComplained).length, 6);
   const lane = applicationLanesOf({ ...run, durationMs: 60_000 }).find(({ name }) => name === 'redis-0');
