@@ -69,6 +69,8 @@ export interface SimClusterOptions {
   ground?: SimInfrastructure;
   /** The first three bytes of the nodes' addresses; default: 10.0.0. */
   subnet?: string;
+  /** The objects with which a real cluster starts (host/manifests.ts); none by default. */
+  manifests?: readonly KubeObject[];
   /** The resource kinds that a cluster gets when it joins a federation; none by default. */
   federationKinds?: readonly KubeObject[];
   /** Runs pending promise callbacks until none is left (test/support/virtual.ts). */
@@ -368,7 +370,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
             return opened;
           },
         },
-        manifests: () => [],
+        manifests: () => structuredClone([...(this.#options.manifests ?? [])]),
         ...(federationKinds === undefined ? {} : { federationKinds: async () => [...federationKinds] }),
         onFatal: (fault) => this.#ended(node, process, fault.message),
         mark: (mark) => this.marks.set(mark, (this.marks.get(mark) ?? 0) + 1),

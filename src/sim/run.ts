@@ -3,6 +3,7 @@
  * histories are checked.
  * Read next: cluster.ts, workload.ts, faults.ts, history.ts.
  */
+import type { KubeObject } from '#src/api/object.ts';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { ClusterFaultInjector, faultProfileSettings, type FaultProfile } from './faults.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
@@ -36,6 +37,8 @@ export interface SimRunOptions {
   agents?: number;
   /** The rules and settings of an experiment's variant. */
   variant?: { rules: Partial<RaftRules> | undefined; replica: Partial<ReplicaSettings> };
+  /** The default manifests, which the first leader applies, and each later one completes. */
+  manifests: readonly KubeObject[];
   settle: () => Promise<void>;
 }
 
@@ -75,7 +78,7 @@ const bufferedBytesMax = 80 * 1024 * 1024;
 const configMapsRange = { from: '/registry/core/configmaps/default/', to: '/registry/core/configmaps/default0' };
 
 export async function runSimulation(options: SimRunOptions): Promise<SimResult> {
-  const { seed, nodes = 3, profile = 'flaky', settle, mutations = [], variant } = options;
+  const { seed, nodes = 3, profile = 'flaky', settle, manifests, mutations = [], variant } = options;
   // Some seeds add a node during the faults, some run Pods.
   const late = options.late ?? (profile !== 'calm' && seed % 4 === 1 ? 1 : 0);
   const ownCode = createDeterministicRunner(seed, () => cluster.world.nowMs());
@@ -86,6 +89,7 @@ export async function runSimulation(options: SimRunOptions): Promise<SimResult> 
     nodes: nodes + late,
     late,
     settle,
+    manifests,
     mutations,
     clocks: faultProfileSettings[profile].clocks,
     hasShippedSegments: isShipped,

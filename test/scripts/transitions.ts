@@ -9,6 +9,7 @@ import type { AnyActorScope, AnyStateMachine, AnyStateNode, AnyTransitionDefinit
 import { containerMachine } from '#actors/container/container.ts';
 import { CONTROLLER_STATE_MACHINES } from '#actors/lifecycles.ts';
 import { podMachine } from '#actors/pod/pod.ts';
+import { readManifests } from '#src/host/manifests.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { runSimulation } from '#src/sim/run.ts';
 import { readRecordings } from '#test/kubernetes/stories/recordings.ts';
@@ -47,7 +48,13 @@ for (const [name, story] of Object.entries(STORIES)) {
 }
 await liveThrough(() => false);
 for (let seed = 1; seed <= seeds; seed += 1) {
-  const { violations } = await runSimulation({ seed, profile: 'hostile', pods: true, settle: waitForPromisesToSettle });
+  const { violations } = await runSimulation({
+    seed,
+    profile: 'hostile',
+    pods: true,
+    manifests: await readManifests(),
+    settle: waitForPromisesToSettle,
+  });
   if (violations.length > 0) fail(`seed ${seed}: ${violations[0]?.message}`);
 }
 

@@ -2,9 +2,11 @@
 import test from 'ava';
 import { describeSimNodes } from '#src/sim/node.ts';
 import { createSimCluster } from '#src/sim/cluster.ts';
+import { readManifests } from '#src/host/manifests.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { isLong } from './seeds.ts';
 
+const manifests = await readManifests();
 const crashes = 4;
 const seeds = isLong ? 12 : 1;
 
@@ -13,7 +15,7 @@ const seeds = isLong ? 12 : 1;
  * each crash.
  */
 async function begin(seed: number, victim: string, options: { afterMs: number; withinMs: number }) {
-  const cluster = createSimCluster({ seed, nodes: 3, settle: waitForPromisesToSettle });
+  const cluster = createSimCluster({ seed, nodes: 3, manifests, settle: waitForPromisesToSettle });
   const prng = cluster.prng.fork('crashes');
   for (let i = 0; i < crashes; i += 1) {
     cluster.world.after(options.afterMs + prng.below(options.withinMs * 10) / 10, () => {

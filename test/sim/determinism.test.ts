@@ -1,6 +1,7 @@
 /** Tests that simulations of full nodes with faults are identical in two runs of the same seed. */
 import test from 'ava';
 import { runSimulation } from '#src/sim/run.ts';
+import { readManifests } from '#src/host/manifests.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { isLong } from './seeds.ts';
 
@@ -16,6 +17,7 @@ for (const [seed, profile] of isLong ? RUNS : RUNS.slice(0, 1)) {
       const options = {
         seed,
         profile,
+        manifests: await readManifests(),
         settle: waitForPromisesToSettle,
         writes: isLong ? 60 : 30,
         leaderChanges: isLong ? 2 : 1,

@@ -3,8 +3,10 @@ import type { TestFn } from 'ava';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { FaultProfile } from '#src/sim/faults.ts';
 import { runSimulation, type SimResult } from '#src/sim/run.ts';
+import { readManifests } from '#src/host/manifests.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 
+const manifests = await readManifests();
 /** Returns the cluster size for a seed: five nodes for every fifth seed, otherwise three. */
 const nodesOf = (seed: number): number => (seed % 5 === 0 ? 5 : 3);
 
@@ -13,7 +15,7 @@ export function runSeed(
   profile: FaultProfile,
   options: { mutations?: ReplicaPlantedBug[]; writes?: number } = {},
 ): Promise<SimResult> {
-  return runSimulation({ seed, profile, ...options, nodes: nodesOf(seed), settle: waitForPromisesToSettle });
+  return runSimulation({ seed, profile, ...options, nodes: nodesOf(seed), manifests, settle: waitForPromisesToSettle });
 }
 
 /** Returns the command that reproduces a run. */

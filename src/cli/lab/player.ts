@@ -1,6 +1,6 @@
 /** Executes single runs in this process, for workers and for `lab trace`. */
 import { readFile } from 'node:fs/promises';
-import { readFederationCrds } from '#src/host/manifests.ts';
+import { readFederationCrds, readManifests } from '#src/host/manifests.ts';
 import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
 import type { ShrunkFailingRun } from '#src/lab/measurement/results.ts';
 import { playSimulatedRun, shrinkSimulatedRun } from '#src/lab/simulated/player.ts';
@@ -17,6 +17,7 @@ const PORTS: SimulatedRunPorts = {
   loadRaftRules,
   loadFreshModuleExport,
   loadConsensusCore,
+  readManifests,
   readFederationCrds,
   createSimHost,
   runAsyncSimulation,

@@ -110,11 +110,12 @@ export async function runFullNodeSimulation(seed: number, wanted: SimOptions): P
   // Imported on demand, because this is most of the program and processes that run only the consensus tier do not need
   // it.
   const { runSimulation } = await import('#src/sim/run.ts');
+  const manifests = await (await import('#src/host/manifests.ts')).readManifests();
   const startedMs = performance.now();
   const { profile, nodes = 3, writes, mutation } = wanted;
   const mutations = mutation === 'none' ? {} : { mutations: [mutation] };
   const result = await runAsyncSimulation((settle) =>
-    runSimulation({ seed, profile, nodes, writes, ...mutations, settle }),
+    runSimulation({ seed, profile, nodes, writes, ...mutations, manifests, settle }),
   );
   const { virtualMs, events, acknowledged, unknown, leaderChanges, faultsByKind, violations, traceHash, marks } =
     result;

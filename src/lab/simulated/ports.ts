@@ -14,6 +14,7 @@ export interface SimulatedRunPorts {
     choice: ConsensusCoreChoice | undefined,
     options: { pace: ConsensusCoreTiming; rules: Partial<RaftRules> | undefined },
   ): Promise<CoreMaker | undefined>;
+  readManifests(): Promise<readonly KubeObject[]>;
   readFederationCrds(): Promise<readonly KubeObject[]>;
   readText(path: string): Promise<string>;
   createSimHost(): SimHost & { close(): void };

@@ -39,12 +39,14 @@ async function huntNodes(
   const rules = withCountedRules(await ports.loadRaftRules(variant.rules), ruleCalls);
   const own = { rules, replica: replicaSettingsOfVariant(variant.settings) };
   const mutations = variant.mutations as ReplicaPlantedBug[];
+  const manifests = await ports.readManifests();
   const result = await ports.runAsyncSimulation((settle) =>
     runSimulation({
       seed,
       profile: hunt?.profile ?? 'flaky',
       mutations,
       variant: own,
+      manifests,
       settle,
       ...(hunt?.hasOwnMembers && { nodes: run.world.members }),
     }),

@@ -1,18 +1,18 @@
 /** Cuts the power of a cluster's first node after each log entry of its first start. */
 import test from 'ava';
+import { readManifests } from '#src/host/manifests.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { createSimCluster, type SimCluster } from '#src/sim/cluster.ts';
 
 const START_MS_MAX = 30_000;
-/** Simulated nodes have no default manifests, and so would never write the record of them. */
-const CLASS = { apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: 'a' }, provisioner: 'a' };
+const manifests = await readManifests();
 
 const createCluster = (): SimCluster =>
   createSimCluster({
     seed: 1,
     nodes: 1,
     settle: waitForPromisesToSettle,
-    serverOptionsOf: () => ({ manifests: () => [CLASS] }),
+    manifests,
   });
 
 const appliedIndexOf = (cluster: SimCluster): number =>
