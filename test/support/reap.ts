@@ -1,14 +1,17 @@
 /** Removes what dead end-to-end runs left behind: processes, namespaces, cgroups, mounts and directories. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
+import { existsSync, globSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { findProgram } from '#src/drivers/system/commands.ts';
+import { secretFolderOf } from '#src/drivers/volumes/secret-memory.ts';
 import { loopDevicesBelow } from '#src/volumes/process/device.ts';
 
 /** The prefix of the names of all of a run's resources, followed by the pid of its test file. */
 export const PREFIX = 'kt-e2e-';
 const CGROUPS = '/sys/fs/cgroup';
+/** Where a test's drivers, nodes and local clusters keep the volumes of Pods. */
+const VOLUME_FOLDERS = '{,*/,*/*/,*/*/*/}{,runtime/}volumes';
 
 function childrenOf(path: string): string[] {
   return readdirSync(path, { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? [entry.name] : []));
@@ -83,6 +86,7 @@ export function killWhere(fits: (environment: string) => boolean): void {
 
 /**
  * Removes a directory along with anything still mounted under it, such as the volumes of Pods whose node was killed.
+ * Such a node also leaves the tmpfs of its Secrets, which is outside.
  */
 export function removeTree(directory: string): void {
   const mounts = existsSync('/proc/mounts') ? readFileSync('/proc/mounts', 'utf8').split('\n') : [];
@@ -91,5 +95,10 @@ export function removeTree(directory: string): void {
   const devices = below.length > 0 ? loopDevicesBelow(directory) : [];
   for (const path of below.toReversed()) execFileSync('umount', ['-l', path]);
   for (const { device } of devices) execFileSync('losetup', ['-d', device], { timeout: 10_000 });
+  for (const volumes of globSync(VOLUME_FOLDERS, { cwd: directory })) {
+    const secrets = secretFolderOf(join(directory, volumes));
+    if (mounts.some((line) => line.includes(` ${secrets} `))) execFileSync('umount', ['-l', secrets]);
+    if (existsSync(secrets)) rmSync(secrets, { recursive: true, force: true });
+  }
   rmSync(directory, { recursive: true, force: true });
 }
