@@ -57,9 +57,12 @@ jobs:
             volume/replication,
             volume/process,
             volume/shared,
-            backups,
+            backups/places,
+            backups/restores,
+            visits,
             federation,
             actors,
+            host,
           ]
     steps:
       - uses: actions/checkout@v5
