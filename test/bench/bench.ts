@@ -51,7 +51,7 @@
  *   npm run bench -- outage [--only reboot,upgrade,engine,crash,loaded,busy] [--rounds 3]      what clients of PostgreSQL and of a site notice of these events;
  *     7 minutes, needs root, dockerd, PostgreSQL and busybox (outage.ts)
  *   npm run bench -- dns-records      what Chromium does when one of a name's addresses is dead; 3 minutes, needs root (dns-records.ts)
- *   npm run bench -- crash-states [--quick]      crash states a minute with Redis, compared with docker run; 4 minutes, needs Docker and redis:7
+ *   npm run bench -- crash-states [--quick]      crash states a minute with Redis, compared with docker run, and whole runs; 13 minutes, needs Docker and the images of .ci/images
  *   npm run bench -- node [--quick] [--only starts,restart,idle]      Pods compared with docker run and Swarm, 5 minutes; needs Docker
  *
  * `--keep` stores a run in kept/, unless it failed or its peer was far slower than in the stored run. It then writes the

@@ -90,12 +90,9 @@ test('the README, the installation page and the table of releases name the prese
   t.deepEqual([...new Set(read('docs/install.md').match(/(?<=kontiki[_-])\d+\.\d+\.\d+/g))], [KONTIKI_VERSION]);
 });
 
-/** Former addresses, which only lead on to their pages. */
-const MOVED = ['docs/developers/laboratory.md', 'docs/developers/waterfall.md'];
-
 test('the index lists every page', (t) => {
   const listed = [...read('docs/README.md').matchAll(/\]\(([\w/-]+\.md)\)/g)].map(([, page]) => `docs/${page}`);
-  t.deepEqual([...listed, ...MOVED, 'docs/README.md'].toSorted(), docs.toSorted());
+  t.deepEqual([...listed, 'docs/README.md'].toSorted(), docs.toSorted());
 });
 
 test("the account in docs/metrics.md is the example's, which the end-to-end test applies", (t) => {
