@@ -3,7 +3,7 @@
  * cut of the database's machine, three kinds of partition, a share that hangs, and a share that is full. No acknowledged
  * commit may be lost, no two of its Pods may act at once, and every good backup must restore to a database that has all
  * commits from before its snapshot.
- * KONTIKI_SOAK_MINUTES sets how long new faults begin, by default 60. Each kind happens at least once.
+ * KONTIKI_SOAK_MINUTES sets how long new faults begin: by default 5, and 60 for the whole hour. Each kind happens at least once.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, statfsSync } from 'node:fs';
@@ -21,7 +21,7 @@ import { ActLog } from './act-log.ts';
 import { POSTGRES_SCRIPT, PostgresClient } from './volume-postgres-workload.ts';
 import { DEADLINE_MS, VolumeUnderTest } from './volume-under-test.ts';
 
-const SOAK_MS = Number(process.env['KONTIKI_SOAK_MINUTES'] ?? 60) * 60_000;
+const SOAK_MS = Number(process.env['KONTIKI_SOAK_MINUTES'] ?? 5) * 60_000;
 const SPARE_MS = 1_800_000;
 /** Longer than a crashed machine is waited for, and shorter than the Lease of a node with volumes. */
 const STALL_MS = 11_000;

@@ -9,11 +9,25 @@ import type { Suite, SuitePart } from './parts.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
+/** One piece for each name with which titles begin. */
+const byName = (names: string, after: string): Record<string, string> =>
+  Object.fromEntries(names.split(' ').map((name) => [name, `${name}${after}*`]));
+
 /** Files that take too long for one part, with patterns for AVA's --match. The tests that match none form the part `rest`. */
 const SPLIT: Record<string, Record<string, string>> = {
+  'e2e/application-examples.long': byName(
+    'etcd nats postgres postgres-standby redis redis-failover redis-queue redis-recovery redis-sentinel',
+    ',',
+  ),
+  'e2e/crash-state-examples.long': byName(
+    'empty-log git ignored-fsync kontiki mariadb redis-snapshot rename sqlite torn-record',
+    '',
+  ),
   'e2e/machines': { five: 'on five machines*', unprivileged: 'without root*' },
+  'e2e/real-programs.long': byName('duckdb leveldb lmdb minio', ' '),
   'e2e/same-life': { docker: 'with the docker runtime*' },
   'e2e/volume-upgrade.long': { '0.3.0': 'from 0.3.0*', '0.4.0': 'from 0.4.0*' },
+  'lab/published-figures.long': { incidents: 'the experiment incidents/*', papers: 'the experiment published/*' },
   'lab/real-controller': { typescript: '*of the TypeScript operator*', kopf: 'the kopf operator*' },
   'sim/node-faults': { hostile: '*hostile seeds*' },
   'search/worlds': {
