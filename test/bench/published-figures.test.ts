@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { OWN_CHECKOUT } from './checkouts.ts';
+import { withEarnedDigits } from './earned-digits.ts';
 import { parseTables } from './markdown-tables.ts';
 import { fillFigures, PAGES_WITH_FIGURES } from './published-figures.ts';
 
@@ -16,7 +17,7 @@ for (const page of PAGES_WITH_FIGURES)
 const PRINTED = `
 | Work | Ours | Peer | Goal |
 | --- | --- | --- | --- |
-| reads | 12345 (0.12345 to 2) | 7 | PASS |
+| reads | 12345 in 0.12345 days | 7 | PASS |
 a remark
 | writes | 3 | 4 | MISSED |
 | Size | MB |
@@ -39,10 +40,10 @@ test('a page chooses rows and columns, and gets their figures and their source i
 
 <!-- kept run: it -->
 
-| Work   | Ours                  |
-| ------ | --------------------- |
-| writes | 3                     |
-| reads  | 12,345 (0.12345 to 2) |
+| Work   | Ours                   |
+| ------ | ---------------------- |
+| writes | 3                      |
+| reads  | 12,345 in 0.12345 days |
 
 Measured with \`bench it\` on 9 (\`abcdef01\`): a laptop.
 
@@ -62,13 +63,29 @@ for (const [what, page, message] of [
     t.throws(() => fillFigures(page, () => run), { message });
   });
 
+test('a figure keeps the digits that its interval earns, and two if it has none', (t) => {
+  const rounded = {
+    '1.88 (1.51 to 2.34)': '1.9 (1.5 to 2.4)',
+    '0.55 (0.47 to 0.56)': '0.55 (0.47 to 0.56)',
+    '1.30 (0.98 to 1.72)': '1.3 (0.9 to 1.8)',
+    '6.32 (3.87 to 10.34)': '6 (3 to 11)',
+    '14.8 s (2.0)': '15 s (2.0)',
+    '3 of 2503': '3 of 2503',
+    '34245': '34000',
+    '143.0.7499.4': '143.0.7499.4',
+    '2.04': '2.0',
+    '0.10': '0.10',
+  };
+  for (const [cell, expected] of Object.entries(rounded)) t.is(withEarnedDigits(cell), expected);
+});
+
 test('a headline gets the figure of its cell, without the interval', (t) => {
   const tables = parseTables(
     '| Measured | etcd | Times as good as etcd |\n|-|-|-|\n| writes a second, 1 client | 7 | 1.25 (1 to 2) |',
   );
   t.is(
     fillFigures('It has **0.60**<!-- writer --> of it.', () => ({ ...run, tables })),
-    'It has **1.25**<!-- writer --> of it.',
+    'It has **1.3**<!-- writer --> of it.',
   );
 });
 

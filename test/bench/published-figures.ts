@@ -17,6 +17,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { OWN_CHECKOUT } from './checkouts.ts';
+import { withEarnedDigits } from './earned-digits.ts';
 import { type KeptRun, readKeptRun } from './kept-runs.ts';
 import { formatTable, parseTables, type Table } from './markdown-tables.ts';
 
@@ -60,7 +61,8 @@ function findHeadline(name: string, runOf: (name: string) => KeptRun): string {
     throw new Error(`there is no headline '${name}'; use one of ${Object.keys(HEADLINES).join()}`);
   const { run, row, column } = headline;
   const [titles = [], ...rows] = runOf(run).tables.find(([its]) => its?.includes(column)) ?? [];
-  const figure = rows.find(([label]) => label === row)?.[titles.indexOf(column)]?.match(/^[\d.]+/)?.[0];
+  const cell = rows.find(([label]) => label === row)?.[titles.indexOf(column)];
+  const figure = /^[\d.]+/.exec(withEarnedDigits(cell ?? ''))?.[0];
   if (figure === undefined) throw new Error(`the kept run '${run}' has no figure for '${row}'; measure it again`);
   return groupThousands(figure);
 }
@@ -74,7 +76,7 @@ function select([titles = [], ...rows]: Table, { name, tables }: { name: string;
   const chosen = rows.map(([label]) => {
     const cells = printed.find(([its]) => its === label);
     if (cells === undefined) throw new Error(`the kept run '${name}' has no row '${label}'; use the printed words`);
-    return titles.map((title) => groupThousands(cells[printed[0]!.indexOf(title)] ?? ''));
+    return titles.map((title) => groupThousands(withEarnedDigits(cells[printed[0]!.indexOf(title)] ?? '')));
   });
   return [titles, ...chosen.map(([, ...cells], at) => [rows[at]![0]!, ...cells])];
 }
