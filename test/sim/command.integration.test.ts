@@ -37,7 +37,7 @@ test.serial('kontiki sim prints one line per seed and exits with 0 when all pass
 
 test.serial('kontiki sim prints a failure with the command that reproduces it, and exits with 1', async (t) => {
   const { code, lines } = await printed([
-    ...['--seed', '5', '--profile', 'calm', '--writes', '60', '--mutation', 'lost-watch-event'],
+    ...['--seed', '5', '--profile', 'calm', '--writes', '120', '--mutation', 'lost-watch-event'],
   ]);
   t.is(code, 1);
   const told = lines.join('\n');
@@ -45,7 +45,7 @@ test.serial('kontiki sim prints a failure with the command that reproduces it, a
   t.regex(told, /watch: watcher\d watched from \d+ through \d+ and never got/);
   t.regex(
     told,
-    / again: npm run -s kontiki -- sim --seed 5 --profile calm --nodes 3 --writes 60 --mutation lost-watch-event$/m,
+    / again: npm run -s kontiki -- sim --seed 5 --profile calm --nodes 3 --writes 120 --mutation lost-watch-event$/m,
   );
 });
 
