@@ -93,6 +93,41 @@ test('a hanging CSI driver blocks only the Pods that use it, with an Event, and 
   t.is((await l.pod('stuck')).status?.phase, 'Running');
 });
 
+for (const [deleted, kept] of [
+  ['first', 'second'],
+  ['second', 'first'],
+] as const)
+  test(`the ${deleted} of two Pods that wait for replicated volumes is deleted at once, and the other starts later`, async (t) => {
+    const l = await csiLab(t, REPLICATED_VOLUME_DRIVER);
+    const claims = ['data', 'log'];
+    for (const name of claims) await l.addVolume(name);
+    l.driver.hangs = (method) => method === 'NodeStageVolume';
+    const containers = [{ ...app(), volumeMounts: claims.map((name) => ({ name, mountPath: `/${name}` })) }];
+    const volumes = claims.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+    for (const name of ['first', 'second']) {
+      await l.create({ containers, volumes }, name);
+      await l.pass(2_000);
+    }
+    t.true(l.driver.calls.includes('NodeStageVolume hangs'));
+    await l.remove(30, deleted);
+    await l.pass(2_000);
+    t.true(await l.gone(deleted));
+    l.driver.hangs = () => false;
+    await l.pass(150_000);
+    t.is((await l.pod(kept)).status?.phase, 'Running');
+  });
+
+test("a deleted Pod waits for another driver's mount, which is not cancelled", async (t) => {
+  const l = await csiLab(t);
+  await l.addVolume('data');
+  l.driver.hangs = (method) => method === 'NodeStageVolume';
+  await l.addPod('a', 'data');
+  await l.pass(2_000);
+  await l.remove(1, 'a');
+  await l.pass(10_000);
+  t.is(l.driver.calls.at(-1), 'NodeStageVolume hangs');
+});
+
 test('the file system of an expanded CSI volume is resized while its Pod runs', async (t) => {
   const l = await csiLab(t);
   const metadata = { name: 'keys', ...place };

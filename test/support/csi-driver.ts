@@ -193,8 +193,10 @@ export function memoryPlugins(drivers: readonly TestDriver[]): (clock: SimNodeCl
       }
       return () => undefined;
     },
-    call: (plugin, method, request, timeoutMs) =>
+    call: (plugin, method, request, timeoutMs, signal) =>
       new Promise((resolve, reject) => {
+        signal?.throwIfAborted();
+        signal?.addEventListener('abort', () => reject(new Error('cancelled')));
         const driver = drivers.find(({ name }) => name === plugin.name);
         const call = method.slice(method.indexOf('/') + 1);
         if (driver?.hangs(call, request as Request) === true) {

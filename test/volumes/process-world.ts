@@ -114,11 +114,11 @@ export class VolumeNode {
     this.socket?.write(`${JSON.stringify(message)}\n`);
   }
 
-  async call<T = object>(method: string, request: object): Promise<T> {
+  async call<T = object>(method: string, request: object, signal?: AbortSignal): Promise<T> {
     const path = join(this.directory, 'kubelet/plugins/replicated.kontiki/csi.sock');
     // A test that does not care gets a volume with files, for one node.
     const required = method === 'Controller/CreateVolume' && { volumeCapabilities: [{ mount: {} }] };
-    return (await this.#calls.call(path, `csi.v1.${method}`, { ...required, ...request }, DEADLINE_MS)) as T;
+    return (await this.#calls.call(path, `csi.v1.${method}`, { ...required, ...request }, DEADLINE_MS, signal)) as T;
   }
 
   /** The node's interface for operations on the content of volumes. */
@@ -140,9 +140,9 @@ export class VolumeNode {
     return join(this.directory, ...names);
   }
 
-  async stage(id: string, capability: object = { mount: { fsType: 'ext4' } }): Promise<void> {
+  async stage(id: string, capability: object = { mount: { fsType: 'ext4' } }, signal?: AbortSignal): Promise<void> {
     const request = { volumeId: id, stagingTargetPath: this.path('staging', id), volumeCapability: capability };
-    await this.call('Node/NodeStageVolume', request);
+    await this.call('Node/NodeStageVolume', request, signal);
   }
 
   /** Stages and publishes a volume, and returns the path at which a Pod finds it. */

@@ -21,6 +21,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, createServer } from 'node:tls';
 import { promisify } from 'node:util';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
@@ -67,6 +68,28 @@ function prioritiesOf(pid: number): string[] {
     .filter((stat) => /^\d+ \((node|libuv)-(MainThread|worker)\)/.test(stat))
     .map((stat) => stat.slice(stat.lastIndexOf(')') + 2).split(' ')[16]!);
 }
+
+for (const [kind, capability] of Object.entries({ single: { mount: {} }, shared: MANY }))
+  real(`a cancelled mount of a ${kind} volume without a living copy does not hold up its unmount`, async (t) => {
+    const world = await VolumeWorld.start('n1', 'n2');
+    t.teardown(async () => void (await world.end()));
+    const [holder, user] = world.nodes as [VolumeNode, VolumeNode];
+    const request = { name: 'lost', parameters: { copies: '1' }, volumeCapabilities: [capability] };
+    await holder.call('Controller/CreateVolume', request);
+    await holder.kill();
+    const cancelled = new AbortController();
+    const staging = user.stage('lost', capability, cancelled.signal);
+    await until('the attempt', () => world.left().length > 0);
+    cancelled.abort();
+    await t.throwsAsync(staging, { message: /CANCELLED/ });
+    let isWithdrawn = false;
+    // The attempt would take a minute or more.
+    await Promise.race([user.withdraw('lost').then(() => (isWithdrawn = true)), sleep(40_000, 0, { ref: false })]);
+    t.true(isWithdrawn);
+    t.false(world.left().includes(user.path('staging', 'lost')));
+    await holder.start();
+    t.is(await sh(await user.publish('lost', capability), 'echo back >file; cat file'), 'back');
+  });
 
 real('the CSI driver has the calls that the specification requires, and refuses incomplete requests', async (t) => {
   await inWorld(t, ['n1'], async (node) => {

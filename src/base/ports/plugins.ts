@@ -20,8 +20,8 @@ export interface Plugins {
    * reappears. A plug-in is refused when `register` throws, and is sent the error.
    */
   watch(handlers: { register: (plugin: PluginInfo) => Promise<void>; gone: (plugin: PluginInfo) => void }): () => void;
-  /** Calls a gRPC method of a plug-in, such as `csi.v1.Node/NodeStageVolume`. */
-  call(plugin: PluginInfo, method: string, request: object, timeoutMs: number): Promise<object>;
+  /** Calls a gRPC method of a plug-in, such as `csi.v1.Node/NodeStageVolume`. `signal` cancels the call. */
+  call(plugin: PluginInfo, method: string, request: object, timeoutMs: number, signal?: AbortSignal): Promise<object>;
   /**
    * Starts a streaming call, which continues until the returned function or the plug-in ends it. Absent if streaming
    * calls are not supported.
@@ -41,8 +41,11 @@ export interface PluginStreamHandlers {
   ended: (why: Error) => void;
 }
 
-/** Handlers by service, such as `v1beta1.Registration`, and method. */
-export type PluginMethodHandlers = Record<string, Record<string, (request: object) => Promise<object>>>;
+/** Handlers by service, such as `v1beta1.Registration`, and method. `signal` aborts when the caller has given up. */
+export type PluginMethodHandlers = Record<
+  string,
+  Record<string, (request: object, signal?: AbortSignal) => Promise<object>>
+>;
 
 /** The folder that a node shares with its plug-ins. Paths here are relative to it. */
 export interface PluginFolder {

@@ -14,7 +14,7 @@ export interface PluginCalls {
    * Makes a unary call. `method` has the form csi.v1.Node/NodeGetInfo. Faults: PLUGIN_UNKNOWN, PLUGIN_UNAVAILABLE,
    * PLUGIN_REFUSED.
    */
-  call: (path: string, method: string, request: object, timeoutMs: number) => Promise<object>;
+  call: (path: string, method: string, request: object, timeoutMs: number, signal?: AbortSignal) => Promise<object>;
   /** Starts a streaming call, and returns a function that cancels it. */
   follow: (path: string, method: string, followed: PluginStreamHandlers) => () => void;
   /** Closes the connection to this socket. */
@@ -49,21 +49,25 @@ export function createPluginCalls(): PluginCalls {
     return definition;
   };
 
-  const call = async (path: string, method: string, request: object, timeoutMs: number): Promise<object> => {
+  const call: PluginCalls['call'] = async (path, method, request, timeoutMs, signal) => {
     const definition = definitionOf(method);
     const client = await clientOf(path);
+    signal?.throwIfAborted();
     return await new Promise((resolve, reject) => {
-      client.makeUnaryRequest(
+      const cancel = (): void => pending.cancel();
+      const pending = client.makeUnaryRequest(
         definition.path,
         definition.requestSerialize,
         definition.responseDeserialize,
         request,
         { deadline: Date.now() + timeoutMs },
         (error, answer) => {
+          signal?.removeEventListener('abort', cancel);
           if (error === null && answer !== undefined) resolve(answer);
           else reject(faultOf(error, method));
         },
       );
+      signal?.addEventListener('abort', cancel);
     });
   };
 

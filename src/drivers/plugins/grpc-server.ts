@@ -18,8 +18,10 @@ export function createPluginGrpcServer(answers: PluginMethodHandlers): (socket: 
   for (const [service, methods] of Object.entries(answers)) {
     const handlers: UntypedServiceImplementation = {};
     for (const [name, answer] of Object.entries(methods)) {
-      const handle: handleUnaryCall<object, object> = ({ request }, done) => {
-        answer(request).then(
+      const handle: handleUnaryCall<object, object> = (call, done) => {
+        const cancelled = new AbortController();
+        call.once('cancelled', () => cancelled.abort());
+        answer(call.request, cancelled.signal).then(
           (message) => done(null, message),
           // Some errors carry the gRPC status code to respond with.
           (error: { code?: unknown }) =>

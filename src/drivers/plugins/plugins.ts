@@ -54,15 +54,13 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
 
   const callsOf = (): Promise<PluginCalls> =>
     (calls ??= import('./calls.ts').then(({ createPluginCalls }) => createPluginCalls()));
-  const callAt = async (path: string, method: string, request: object, timeoutMs: number): Promise<object> => {
-    return await (await callsOf()).call(path, method, request, timeoutMs);
-  };
+  const callAt: PluginCalls['call'] = async (...call) => await (await callsOf()).call(...call);
   const tidy = (how: (known: PluginCalls) => void): void => void calls?.then(how, () => undefined);
   const forget = (path: string): void => tidy((known) => known.forget(path));
 
   return {
     folder,
-    call: ({ endpoint }, method, request, timeoutMs) => callAt(hostPathOf(endpoint), method, request, timeoutMs),
+    call: ({ endpoint }, ...call) => callAt(hostPathOf(endpoint), ...call),
     follow({ endpoint }, method, followed) {
       let end = (): void => void (isOver = true);
       let isOver = false;

@@ -15,7 +15,7 @@ export interface CsiNodeDriverClient {
   readonly supportsSinglePod: boolean;
   /** True if the driver applies fsGroup at mount time, so that the kubelet need not change the group of every file. */
   readonly takesGroup: boolean;
-  call(method: string, request: object, timeoutMs: number): Promise<object>;
+  call(method: string, request: object, timeoutMs: number, signal?: AbortSignal): Promise<object>;
 }
 
 const ASK_MS = 10_000;
@@ -91,12 +91,12 @@ export async function queryCsiDriver(plugins: Plugins, plugin: PluginInfo): Prom
 
 function callerOf(plugins: Plugins, plugin: PluginInfo): CsiNodeDriverClient['call'] {
   let open = 0;
-  return async (method, request, timeoutMs) => {
+  return async (method, request, timeoutMs, signal) => {
     if (open >= CALLS_MAX)
       throw new Fault('PLUGIN_UNAVAILABLE', `${plugin.name} has not answered ${open} calls; it may hang`, 'later');
     open += 1;
     try {
-      return await plugins.call(plugin, method, request, timeoutMs);
+      return await plugins.call(plugin, method, request, timeoutMs, signal);
     } finally {
       open -= 1;
     }

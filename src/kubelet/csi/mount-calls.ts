@@ -98,10 +98,10 @@ function requestOf({ note, driver, folder }: CsiMountContext, volume: CsiVolume)
   };
 }
 
-export async function stageCsiVolume(mount: CsiMountContext, volume: CsiVolume): Promise<void> {
+export async function stageCsiVolume(mount: CsiMountContext, volume: CsiVolume, signal?: AbortSignal): Promise<void> {
   await mount.folder.make(mount.note.staging);
   const request = { ...requestOf(mount, volume), secrets: volume.secrets.stage };
-  await mount.driver.call('csi.v1.Node/NodeStageVolume', request, CSI_CALL_TIMEOUT_MS);
+  await mount.driver.call('csi.v1.Node/NodeStageVolume', request, CSI_CALL_TIMEOUT_MS, signal);
 }
 
 export async function publishCsiVolume(mount: CsiMountContext, volume: CsiVolume): Promise<void> {

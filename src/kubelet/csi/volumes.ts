@@ -23,6 +23,7 @@ import {
   unpublishCsiVolume,
   unstageCsiVolume,
 } from './mount-calls.ts';
+import { PendingCsiMounts } from './pending-mounts.ts';
 
 const MOUNTS_UNKNOWN: ExpiringProblemKind = {
   part: 'csi-volumes',
@@ -39,7 +40,7 @@ export interface CsiVolumes {
    * Mounts the volume and returns its path on this host. `isRunning` means that its Pod is still running from an
    * earlier process, so an existing mount is left as it is.
    */
-  publish(volume: CsiVolume, options: { isRunning: boolean }): Promise<string>;
+  publish(volume: CsiVolume, options: { isRunning: boolean; podEnded?: AbortSignal | undefined }): Promise<string>;
   /**
    * True if `publish` has returned this path and a file system must be mounted there. False for drivers that only write
    * files into a folder and mount nothing.
@@ -92,6 +93,7 @@ export function createCsiVolumes(options: {
    * is mounting it.
    */
   const sequences = createPerKeyTaskQueue();
+  const pending = new PendingCsiMounts();
   /** The volumes staged by this process. What an earlier process staged may have been lost in a reboot. */
   const staged = new Set<string>();
   const recovered = Promise.withResolvers<void>();
@@ -128,7 +130,7 @@ export function createCsiVolumes(options: {
     return fileSystem;
   }
 
-  const mount = async (volume: CsiVolume): Promise<CsiMountRecord> => {
+  const mount = async (volume: CsiVolume, signal?: AbortSignal): Promise<CsiMountRecord> => {
     const driver = drivers.driver(volume.driver);
     const note = buildCsiMountRecord(volume, driver, nodeName);
     const isTaken = [...notes.values()].some((one) => keyOf(one) === keyOf(note) && one.podUid !== note.podUid);
@@ -145,7 +147,7 @@ export function createCsiVolumes(options: {
     changed();
     const isStaged = staged.has(keyOf(note)) && othersOf(note).some((other) => other.isMounted && !isLost(other));
     if (note.staging !== '' && !isStaged) {
-      await stageCsiVolume(at, volume);
+      await stageCsiVolume(at, volume, signal);
       staged.add(keyOf(note));
     }
     await publishCsiVolume(at, volume);
@@ -173,6 +175,8 @@ export function createCsiVolumes(options: {
   const unmountAll = async (podUid: string): Promise<void> => {
     await recovered.promise;
     const own = [...notes.values()].filter((note) => note.podUid === podUid);
+    // While the volume works, no attempt waits for its copies.
+    for (const note of own) if (!note.isMounted || isLost(note)) pending.cancel(note);
     await allDone(own.map((note) => inSequence(keyOf(note), () => unmount(note))));
   };
 
@@ -190,16 +194,18 @@ export function createCsiVolumes(options: {
       recovered.resolve();
       if (notes.size > 0) changed();
     },
-    publish: (volume, { isRunning }) =>
-      inSequence(keyOf(volume), async () => {
-        const known = notes.get(idOf(volume));
-        const note = isRunning && known?.isMounted === true ? known : await mount(volume);
-        // Earlier releases did not record the file system.
-        note.fileSystem ??= fileSystemOf(note);
-        const hostPath = folder.hostPath(note.target);
-        published.set(hostPath, note);
-        return hostPath;
-      }),
+    publish: (volume, { isRunning, podEnded }) =>
+      pending.run(volume, podEnded, (signal) =>
+        inSequence(keyOf(volume), async () => {
+          const known = notes.get(idOf(volume));
+          const note = isRunning && known?.isMounted === true ? known : await mount(volume, signal);
+          // Earlier releases did not record the file system.
+          note.fileSystem ??= fileSystemOf(note);
+          const hostPath = folder.hostPath(note.target);
+          published.set(hostPath, note);
+          return hostPath;
+        }),
+      ),
     isWatched: (hostPath) => published.has(hostPath) && isWatched(published.get(hostPath)!),
     isReplicated: (hostPath) => published.get(hostPath)?.driver === REPLICATED_VOLUME_DRIVER,
     mountedAt: (hostPath) => (published.has(hostPath) ? fileSystemOf(published.get(hostPath)!) : undefined),

@@ -46,6 +46,7 @@ export class PodRemoval {
   }
 
   async cleanUp(): Promise<void> {
+    this.#sandbox.cancelMounts();
     await this.#tasks.made();
     await this.#sandbox.cleanUp();
   }

@@ -65,6 +65,7 @@ export class PodSandbox {
   #mounted: MountedVolumes = { paths: new Map(), written: new Map() };
   #devices: DraDevicesByClaim = NO_DRA_DEVICES;
   readonly #tokens: PodTokens;
+  readonly #ended = new AbortController();
 
   /**
    * Creates the manager of one Pod's sandbox. `seen` holds the Pod's sandboxes and containers as the runtime lists
@@ -176,6 +177,7 @@ export class PodSandbox {
       client: this.#kubelet.client,
       nowMs: () => this.#kubelet.clock.wallMs(),
       isRunning,
+      podEnded: this.#ended.signal,
     };
     const { failures, ...mounted } = await mountVolumes(
       this.#kubelet.volumes,
@@ -228,6 +230,12 @@ export class PodSandbox {
         if (!this.#pod.closed) this.refreshVolumes();
       }),
     );
+  }
+
+  /** Stops waiting for volumes, now and later, because the Pod will start no more containers. */
+  cancelMounts(): void {
+    // With a reason, no DOMException and its stack trace are built for every Pod.
+    this.#ended.abort('the Pod has ended');
   }
 
   stop(): void {

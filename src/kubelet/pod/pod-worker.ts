@@ -335,6 +335,7 @@ export class PodWorker implements PodWorkerContext {
   /** Sends an event to the Pod's state machine. */
   dispatch(event: PodMachineEvent): void {
     if (this.#closed) return;
+    if (event.type === 'DELETE' || event.type === 'EXPIRED') this.#sandbox.cancelMounts();
     const { state, intents, changed } = podStepper.step(this.#state, event);
     if (changed) this.#journal.note(event.type, this.#state.value, state.value);
     this.#state = state;

@@ -174,6 +174,8 @@ export interface VolumeSources {
   nowMs?: () => number;
   /** True if the Pod was already running before this node process started, so its mounts are left unchanged. */
   isRunning?: boolean;
+  /** Aborts when the Pod will start no more containers. */
+  podEnded?: AbortSignal;
 }
 
 export interface MountedVolumes {
@@ -276,9 +278,9 @@ async function mountVolume(
   }
 }
 
-async function publish({ csi, isRunning = false }: VolumeSources, volume: CsiVolume): Promise<string> {
+async function publish({ csi, isRunning = false, podEnded }: VolumeSources, volume: CsiVolume): Promise<string> {
   if (csi === undefined) throw new Fault('KUBELET_VOLUME', 'this node has no drivers of volumes', 'never');
-  return await csi.publish(volume, { isRunning });
+  return await csi.publish(volume, { isRunning, podEnded });
 }
 
 /** Creates a volume that is set up once and afterwards changed only by the containers. */

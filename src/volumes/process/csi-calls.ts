@@ -171,7 +171,10 @@ async function filled(volumes: VolumesProcess, filling: Filling, id: string): Pr
 }
 
 /** The CSI call handlers, keyed by service and method. */
-export type CsiCallHandlers = Record<string, Record<string, (request: CsiRequest) => Promise<object>>>;
+export type CsiCallHandlers = Record<
+  string,
+  Record<string, (request: CsiRequest, signal?: AbortSignal) => Promise<object>>
+>;
 
 export const createCsiCallHandlers = (volumes: VolumesProcess, filling: Filling = new Map()): CsiCallHandlers => ({
   'csi.v1.Identity': {
@@ -279,9 +282,10 @@ export const createCsiCallHandlers = (volumes: VolumesProcess, filling: Filling 
       accessibleTopology: { segments: { [REPLICATED_TOPOLOGY_KEY]: volumes.node } },
     }),
     NodeGetCapabilities: async () => ({ capabilities: [1, 3].map((type) => ({ rpc: { type } })) }),
-    async NodeStageVolume({ volumeId, stagingTargetPath, volumeCapability }) {
+    async NodeStageVolume({ volumeId, stagingTargetPath, volumeCapability }, signal) {
       const flags = volumeCapability?.mount?.mountFlags ?? [];
-      await volumes.mountCalls.stage({ id: volumeId, path: stagingTargetPath, type: typeOf(volumeCapability), flags });
+      const wanted = { id: volumeId, path: stagingTargetPath, type: typeOf(volumeCapability), flags };
+      await volumes.mountCalls.stage(wanted, signal);
       return {};
     },
     async NodeUnstageVolume({ volumeId, stagingTargetPath }) {

@@ -68,10 +68,10 @@ export async function serveCsi(volumes: VolumesProcess, directory: string): Prom
     answers[service] = Object.fromEntries(
       Object.entries(calls).map(([name, call]) => [
         name,
-        async (request: object) => {
+        async (request: object, signal?: AbortSignal) => {
           try {
             checkRequiredFields(name, request as CsiRequest);
-            return await call(request as CsiRequest);
+            return await call(request as CsiRequest, signal);
           } catch (error) {
             const code = CODES[error instanceof Fault ? error.code : ''] ?? status.INTERNAL;
             throw Object.assign(new Error(errorMessageOf(error)), { code });

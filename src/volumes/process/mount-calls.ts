@@ -22,11 +22,11 @@ export class VolumeMountCalls {
     this.#host = host;
   }
 
-  /** Mounts a volume's file system, formatting a new volume first. */
-  async stage(wanted: Omit<StagedVolume, 'published'>): Promise<void> {
+  /** Mounts a volume's file system, formatting a new volume first. `signal` ends the wait for other nodes. */
+  async stage(wanted: Omit<StagedVolume, 'published'>, signal?: AbortSignal): Promise<void> {
     if ((await this.#host.records.record(wanted.id)).shared === true)
-      await this.#host.calls.run(`${wanted.id}/files`, () => this.#host.shares.stage(wanted));
-    else await this.#host.staging.stage(wanted);
+      await this.#host.calls.run(`${wanted.id}/files`, () => this.#host.shares.stage(wanted, signal));
+    else await this.#host.staging.stage(wanted, signal);
   }
 
   async publish(id: string, path: string, isReadOnly: boolean): Promise<void> {

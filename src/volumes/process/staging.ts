@@ -26,15 +26,17 @@ export class VolumeStaging {
     this.#host = host;
   }
 
-  async stage(wanted: Omit<StagedVolume, 'published'>): Promise<void> {
+  async stage(wanted: Omit<StagedVolume, 'published'>, signal?: AbortSignal): Promise<void> {
     await this.#host.calls.run(wanted.id, async () => {
+      // The unmount that follows a cancelled call may have overtaken it.
+      signal?.throwIfAborted();
       const { id, path } = wanted;
       const before = this.#host.devices.mounts.of(id);
       const served = this.#host.writers.served.get(id);
       const isStaged = before !== undefined && this.#host.kernel.isMounted(before.path);
       if (served?.device !== undefined && !served.volume.hasEnded && (isStaged || wanted.type === '')) return;
       if (served !== undefined) await this.#host.devices.withdraw(id, true);
-      await this.#host.devices.serve(wanted, before !== undefined);
+      await this.#host.devices.serve(wanted, { isUsed: before !== undefined, signal });
       await this.#host.devices.mounts.set({ ...wanted, published: before?.path === path ? before.published : [] });
     });
   }
@@ -94,7 +96,7 @@ export class VolumeStaging {
           // The kubelet may have unstaged the volume meanwhile.
           const staged = this.#host.devices.mounts.of(id);
           if (staged === undefined || this.#host.writers.served.has(id)) return;
-          await this.#host.devices.serve(staged, true);
+          await this.#host.devices.serve(staged, { isUsed: true });
           const loop = this.#host.writers.served.get(staged.id)!.device!;
           this.#host.fence.update();
           for (const { path, isReadOnly } of staged.published) {

@@ -72,9 +72,13 @@ export class VolumeDevices {
 
   /**
    * Claims a volume, starts its writer, and sets up its device and file system. `isUsed` means that a Pod has used the
-   * volume, even if an older record says otherwise.
+   * volume, even if an older record says otherwise. `signal` ends the wait for the copies.
    */
-  async serve(wanted: Omit<StagedVolume, 'published'>, isUsed: boolean, attempt = 1): Promise<void> {
+  async serve(
+    wanted: Omit<StagedVolume, 'published'>,
+    { isUsed, signal }: { isUsed: boolean; signal?: AbortSignal | undefined },
+    attempt = 1,
+  ): Promise<void> {
     const { id, path, type, flags } = wanted;
     const record = await this.#writers.claim(id, isUsed, type === LENT);
     const folder = this.#fileFolder(id);
@@ -84,18 +88,12 @@ export class VolumeDevices {
     const served: WrittenVolume = { volume };
     try {
       await volume.file.serve();
-      const late = Promise.withResolvers<never>();
-      const timer = this.#host.clock.after(VOLUME_SERVE_TIMEOUT_MS, () =>
-        late.reject(
-          new Fault('VOLUME_LATE', `the copies of ${id} do not answer: ${this.#writers.whoIsSilent(record)}`, 'later'),
-        ),
-      );
       const reading = volume.read(0, FIRST_BYTES).catch((error: unknown) => {
         // Only a file system needs this block. Any other volume must be served, so that a lost block can be overwritten.
         if (volume.hasEnded || (type !== LENT && type !== '')) throw error;
         return new Uint8Array(0);
       });
-      const first = await Promise.race([reading, late.promise]).finally(() => timer.cancel());
+      const first = await this.#awaitCopies(record, reading, signal);
       if (type === LENT) return;
       const diverted = this.#host.diverted.divert(volume);
       const loop = await this.#host.kernel.attach(folder);
@@ -136,7 +134,24 @@ export class VolumeDevices {
       // If the copies report a newer generation although no other writer claimed the volume, the record comes from a
       // restored cluster and is older than the copies. Retry with a higher generation.
       if (!isOurs || attempt === GENERATIONS_MAX) throw state === 'empty' ? emptyFault(record) : error;
-      await this.serve(wanted, isUsed, attempt + 1);
+      await this.serve(wanted, { isUsed, signal }, attempt + 1);
+    }
+  }
+
+  /** Faults: VOLUME_LATE, after the timeout or once the caller has given up. */
+  async #awaitCopies<T>(record: VolumeRecord, answer: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+    const late = Promise.withResolvers<never>();
+    const giveUp = (): void => {
+      const silent = this.#writers.whoIsSilent(record);
+      late.reject(new Fault('VOLUME_LATE', `the copies of ${record.id} do not answer: ${silent}`, 'later'));
+    };
+    const timer = this.#host.clock.after(signal?.aborted === true ? 0 : VOLUME_SERVE_TIMEOUT_MS, giveUp);
+    signal?.addEventListener('abort', giveUp);
+    try {
+      return await Promise.race([answer, late.promise]);
+    } finally {
+      timer.cancel();
+      signal?.removeEventListener('abort', giveUp);
     }
   }
 
@@ -254,7 +269,7 @@ export class VolumeDevices {
       const known = this.#writers.served.get(id);
       if (known?.device !== undefined && !known.volume.hasEnded) return await work(known.volume);
       if (known !== undefined) await this.withdraw(id, true);
-      await this.serve({ id, path: '', type: LENT, flags: [] }, false);
+      await this.serve({ id, path: '', type: LENT, flags: [] }, { isUsed: false });
       try {
         return await work(this.#writers.served.get(id)!.volume);
       } finally {

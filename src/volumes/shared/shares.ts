@@ -62,6 +62,8 @@ interface Used {
   heardMs: number;
   isSeeking: boolean;
   hasEnded: boolean;
+  /** True until its staging has found a file server. No Pod has the mount before that. */
+  isUnserved?: boolean;
 }
 
 /** The state of a shared volume that a successor process needs. */
@@ -140,7 +142,9 @@ export class SharedVolumeManager {
 
   // ── the calls of CSI ────────────────────────────────────────────────────────────────────────
 
-  async stage({ id, path, flags }: Pick<StagedVolume, 'id' | 'path' | 'flags'>): Promise<void> {
+  async stage({ id, path, flags }: Pick<StagedVolume, 'id' | 'path' | 'flags'>, signal?: AbortSignal): Promise<void> {
+    // The unmount that follows a cancelled call may have overtaken it.
+    signal?.throwIfAborted();
     let used = this.#used.get(id);
     if (used === undefined || used.hasEnded) {
       await this.#seal(id);
@@ -151,15 +155,17 @@ export class SharedVolumeManager {
       const published = this.#mounts.of(id)?.published ?? [];
       await this.#mounts.set({ id, path, type: 'shared', flags, published });
       used = this.#begin(id, connection);
+      used.isUnserved = true;
       await used.mount.serve();
     }
     for (const until = this.#clock.monotonicMs() + STAGE_MS; !used.mount.hasHome; await pause(this.#clock, 20))
-      if (this.#clock.monotonicMs() > until)
+      if (this.#clock.monotonicMs() > until || signal?.aborted === true)
         throw new Fault(
           'VOLUME_LATE',
           `no node serves the files of ${id} yet; its last home was ${used.home}`,
           'later',
         );
+    used.isUnserved = false;
     // Read ahead more than FUSE's default, because each request is a round trip to the shared volume's file server.
     await this.#machine.setReadAhead(path, READ_AHEAD_KB);
   }
@@ -182,9 +188,15 @@ export class SharedVolumeManager {
 
   async unstage(id: string, path: string): Promise<void> {
     const used = this.#used.get(id);
-    await this.#machine.unmount(path, { isLazy: used === undefined });
-    if (used !== undefined) await settled(this.#clock, [used], RELEASE_MS);
-    used?.mount.close();
+    if (used === undefined || (used.isUnserved === true && !used.mount.hasHome)) {
+      // Close it first: umount looks at the root, and that request would wait for a file server.
+      used?.mount.close();
+      await this.#machine.unmount(path, { isLazy: true });
+    } else {
+      await this.#machine.unmount(path, { isLazy: false });
+      await settled(this.#clock, [used], RELEASE_MS);
+      used.mount.close();
+    }
     this.#used.delete(id);
     this.#usedBefore.delete(id);
     await this.#mounts.delete(id);
