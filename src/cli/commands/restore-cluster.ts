@@ -4,7 +4,7 @@
  * again resumes an interrupted restore.
  * Read next: restore-cluster-plan.ts, src/backups/restore/cluster-restore-plan.ts, src/backups/restore/cluster-restore.ts.
  */
-import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { CLUSTER_RESTORE_FORGOTTEN } from '#src/backups/restore/cluster-restore-record.ts';
 import type { ClusterRestoreProgress, ClusterRestoreResult } from '#src/backups/restore/cluster-restore.ts';
@@ -12,7 +12,6 @@ import { formatMebibytes } from '#src/backups/inventory.ts';
 import { assert, Fault } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { createGitIgnoredDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { applyWithoutConsensus } from '#src/node/recovery/rebuild.ts';
 import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
@@ -62,6 +61,7 @@ import {
   readRestoreKeys,
   type RestoreSource,
 } from './restore-source.ts';
+import { listOccupiedEntries } from './restore-directory.ts';
 
 /** The marker file in a data directory that this command created. It contains the name of the backup. */
 const MARKER = 'restored-from';
@@ -226,7 +226,9 @@ function begunIn(directory: string): string | undefined {
   // The node is fully built if its settings exist, since they are written last, or if `runtime` exists, which a node
   // creates when it first runs.
   const isBuilt =
-    hasBackgroundNode(directory) || entries.includes('runtime') || entries.includes(NODE_CONTAINER_INFO_FILE);
+    hasBackgroundNode(directory) ||
+    pathExistsOrThrow(join(directory, 'runtime')) ||
+    entries.includes(NODE_CONTAINER_INFO_FILE);
   if (entries.includes(MARKER)) return isBuilt ? readFileSync(join(directory, MARKER), 'utf8').trim() : undefined;
   if (entries.length === 0) return undefined;
   const message = `${directory} is not empty, and a restore never overwrites a node; name a new directory with --data`;
@@ -235,9 +237,7 @@ function begunIn(directory: string): string | undefined {
 
 /** Lists a directory, ignoring the entries of an empty disk and the leftovers of an interrupted marker write. */
 const contentsOf = (directory: string): string[] =>
-  readdirSync(directory).filter(
-    (name) => name !== GIT_IGNORE && name !== 'lost+found' && (name === MARKER || !name.includes(MARKER)),
-  );
+  listOccupiedEntries(directory).filter((name) => name === MARKER || !name.includes(MARKER));
 
 const writeMarker = (directory: string, { backup }: LoadedClusterBackup): Promise<void> =>
   writeOutputFile(join(directory, MARKER), `${backup}\n`, { isSecret: true });

@@ -1,5 +1,5 @@
 /** `kontiki snapshot save|verify|rehearse|restore`: files with the cluster's objects, without volumes or images. */
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { request } from 'node:https';
 import { dirname, resolve } from 'node:path';
@@ -9,7 +9,6 @@ import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { keyringForStoreState, clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { type OutputChunkWriter, prepareOutputFile } from '#src/host/output-file.ts';
 import { formatBackupKeyFile, readBackupKey } from '#src/backups/format/backup-key.ts';
 import { generateBackupChunks, openBackup, type VerifiedBackup } from '#src/backups/format/backup.ts';
@@ -43,6 +42,7 @@ import {
 import { readKeyForBackup, saveBackupKey } from './backup-keys.ts';
 import { resolveBackupPath } from './restore-source.ts';
 import { fetchBackupKey } from './secrets.ts';
+import { listOccupiedEntries } from './restore-directory.ts';
 
 const SAVE_TIMEOUT_MS = 10_000;
 const REFUSAL_LENGTH_MAX = 500;
@@ -300,7 +300,7 @@ async function restore(args: string[]): Promise<number> {
   const directory = resolve(to);
   if (pathExistsOrThrow(directory) && !statSync(directory).isDirectory())
     throw new Fault('CLI_NOT_EMPTY', `${directory} is a file; name a new directory`, 'never');
-  if (pathExistsOrThrow(directory) && readdirSync(directory).some((entry) => entry !== GIT_IGNORE)) {
+  if (pathExistsOrThrow(directory) && listOccupiedEntries(directory).length > 0) {
     throw new Fault(
       'CLI_NOT_EMPTY',
       `${directory} is not empty; a restore never overwrites a node. Name a new directory, or remove this one first`,
