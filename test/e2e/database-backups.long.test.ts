@@ -7,48 +7,15 @@ import { readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ScheduledBackupStatus } from '#src/cli/local/backups.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
-import { hasPostgres, postgresFolder } from '#test/bench/database.ts';
+import { hasPostgres } from '#test/bench/database.ts';
 import { commandLineOf, processesOf } from '#test/bench/processes.ts';
 import { background, canMakeFullLab, createLab, eventually, type Lab, type Output } from '#test/support/lab.ts';
 import { loseMachine } from '#test/support/lost-machine.ts';
 import { needs } from '#test/support/needs.ts';
 import { S3_ENVIRONMENT, s3ServerProgram, startS3Server } from '#test/support/s3-servers.ts';
+import { BALANCES, execArgs, fillCommand, GIGABYTES, SET, STEP_MS } from './pgbench-database.ts';
 
-const GIGABYTES = Number(process.env['KONTIKI_DATABASE_GB'] ?? 0.5);
-/** Pages that are a tenth full make large tables quickly. A unit of scale then takes 0.137 GB. */
-const INITIALIZE = `--initialize --init-steps dtgp --quiet --fillfactor 10 --scale ${Math.ceil(GIGABYTES / 0.137)}`;
 const NODES = ['n1', 'n2'];
-const STEP_MS = 600_000 + GIGABYTES * 120_000;
-/** The volumes are mounted again below /mnt, because the user postgres may not enter the node's data directory. */
-const START = `
-  PATH=${postgresFolder}:$PATH; as="setpriv --reuid=postgres --regid=postgres --clear-groups"; cd /
-  mount -t tmpfs none /mnt; mkdir /mnt/data /mnt/log
-  mount --bind "$KONTIKI_VOLUME_DATA" /mnt/data; mount --bind "$KONTIKI_VOLUME_LOG" /mnt/log
-  data=/mnt/data/pg; install -d -o postgres -m 700 $data /mnt/log/pg; rm -f $data/postmaster.pid
-  [ -s $data/PG_VERSION ] || $as initdb -k -D $data -X /mnt/log/pg -A trust -U postgres
-  exec $as postgres -D $data -c unix_socket_directories= -c wal_level=minimal -c max_wal_senders=0 -c checkpoint_timeout=45s
-`;
-const claim = (name: string, gibibytes: number): string =>
-  `{ metadata: { name: ${name} }, spec: { accessModes: [ReadWriteOnce], storageClassName: replicated, resources: { requests: { storage: ${gibibytes}Gi } } } }`;
-const SET = `
-apiVersion: apps/v1
-kind: StatefulSet
-metadata: { name: db }
-spec:
-  selector: { matchLabels: { app: db } }
-  template:
-    metadata: { labels: { app: db } }
-    spec:
-      containers:
-        - name: postgres
-          image: host
-          command: [unshare, --mount, sh, -ec, ${JSON.stringify(START)}]
-          volumeMounts: [{ name: data, mountPath: /data }, { name: log, mountPath: /log }]
-  volumeClaimTemplates: [${claim('data', 1 + Math.ceil(GIGABYTES * 1.2))}, ${claim('log', 2)}]
-`;
-/** Each transaction changes the three tables of balances by the same amount, and records it. */
-const BALANCES = `select sum(delta) = (select sum(abalance) from pgbench_accounts) and sum(delta) = (select sum(tbalance) from pgbench_tellers)
-  and sum(delta) = (select sum(bbalance) from pgbench_branches) from pgbench_history`;
 
 function outputOf({ code, stdout, stderr }: Output): string {
   if (code !== 0) throw new Error(stdout + stderr);
@@ -56,8 +23,9 @@ function outputOf({ code, stdout, stderr }: Output): string {
 }
 
 const inPod = (data: string, script: string): string[] => [
-  ...['--kubeconfig', join(data, 'kubeconfig'), 'exec', 'db-0', '--', 'sh', '-ec'],
-  `export PATH=${postgresFolder}:$PATH PGHOST=127.0.0.1 PGUSER=postgres; ${script}`,
+  '--kubeconfig',
+  join(data, 'kubeconfig'),
+  ...execArgs(script),
 ];
 
 const run = async (lab: Lab, data: string, script: string): Promise<string> =>
@@ -110,7 +78,7 @@ needs('root, FUSE, loop devices, PostgreSQL and MinIO', isPossible, { serial: tr
       outputOf(await lab.up());
       outputOf(await lab.apply(SET));
       await ask(lab, lab.data, 'select 1');
-      await timed('the tables', () => run(lab, lab.data, `pgbench ${INITIALIZE}`));
+      await timed('the tables', () => run(lab, lab.data, fillCommand(GIGABYTES)));
       const bytes = Number(await ask(lab, lab.data, "select pg_database_size('postgres')"));
       console.log(`the database has ${bytes} bytes`);
       t.true(bytes >= GIGABYTES * 1e9);

@@ -178,7 +178,7 @@ needs(missing ?? 'machines', missing === undefined)(
     const folder = mkdtempSync(join(tmpdir(), 'kontiki-history-'));
     const file = join(folder, 'history.jsonl');
     const judge = await buildJudge(folder);
-    await DiskMachines.with((machines) => record(t, machines, file), LAST_RELEASE);
+    await DiskMachines.with((machines) => record(t, machines, file), { commit: LAST_RELEASE });
     const { code, output } = await judge(file);
     t.log(output);
     t.is(code, 0, `the history is kept in ${file}`);

@@ -89,27 +89,30 @@ async function fromEarlierRelease(
   story: (cluster: Cluster) => Promise<void>,
 ): Promise<void> {
   t.timeout(1_800_000);
-  await DiskMachines.with(async (machines) => {
-    const db = new VolumeUnderTest(machines, 'db');
-    const shared = new VolumeUnderTest(machines, 'shared');
-    await db.claim('256Mi');
-    await shared.claim('64Mi', { accessModes: ['ReadWriteMany'] });
-    await Promise.all([db.deploy({ postgres: POSTGRES_SCRIPT }), shared.deploy({ append: APPEND_SCRIPT }, 2)]);
-    await using postgres = await PostgresClient.start(machines);
-    await db.inSync();
-    await db.writeFile('written on monday');
-    await db.snapshot('monday');
-    await db.writeFile('written on tuesday');
+  await DiskMachines.with(
+    async (machines) => {
+      const db = new VolumeUnderTest(machines, 'db');
+      const shared = new VolumeUnderTest(machines, 'shared');
+      await db.claim('256Mi');
+      await shared.claim('64Mi', { accessModes: ['ReadWriteMany'] });
+      await Promise.all([db.deploy({ postgres: POSTGRES_SCRIPT }), shared.deploy({ append: APPEND_SCRIPT }, 2)]);
+      await using postgres = await PostgresClient.start(machines);
+      await db.inSync();
+      await db.writeFile('written on monday');
+      await db.snapshot('monday');
+      await db.writeFile('written on tuesday');
 
-    const cluster = { t, machines, db, shared, postgres };
-    await story(cluster);
-    await expectUndisturbedPods(cluster);
-    await expectSnapshotRestored(cluster, 'monday');
-    for (const volume of [db, shared]) {
-      t.regex(await volume.verify(), /are equal/);
-      await volume.stopAndCompareCopies();
-    }
-  }, commit);
+      const cluster = { t, machines, db, shared, postgres };
+      await story(cluster);
+      await expectUndisturbedPods(cluster);
+      await expectSnapshotRestored(cluster, 'monday');
+      for (const volume of [db, shared]) {
+        t.regex(await volume.verify(), /are equal/);
+        await volume.stopAndCompareCopies();
+      }
+    },
+    { commit },
+  );
 }
 
 /** Writes a backup, and returns its name and the number of bytes that it has sent. */

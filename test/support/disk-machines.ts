@@ -6,7 +6,16 @@
 import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -18,11 +27,8 @@ import { PREFIX, reap, removeTree } from './reap.ts';
 import { takeTurn } from './turn.ts';
 
 const NAMES = ['a', 'b', 'c'];
+const REPLACEMENT_NAMES = ['d', 'e', 'f'];
 const OUTSIDE_ADDRESS = '192.0.2.254';
-const LINK_RATE = '100mbit';
-/** The disk images are sparse. */
-const DISK_SIZE = '20G';
-const COMMAND_MS = 300_000;
 /** The ledger of a database that has run for an hour exceeds Node's default of 1 MiB. */
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
 
@@ -35,16 +41,27 @@ export function whyNoDiskMachines(): string | undefined {
 
 const ip = (...args: string[]): void => void execFileSync(findProgram('ip') ?? 'ip', args, { stdio: 'pipe' });
 
+export interface DiskMachineOptions {
+  /** The release that the machines run, instead of this checkout. */
+  commit?: string;
+  linkRate: string;
+  /** The disk images are sparse. */
+  diskSize: string;
+  commandMs: number;
+}
+
+const DEFAULTS: DiskMachineOptions = { linkRate: '100mbit', diskSize: '20G', commandMs: 300_000 };
+
 /** What the machines of one cluster share. `id` is also the name of the network namespace of their switch. */
-interface Site {
+interface Site extends DiskMachineOptions {
   id: string;
   directory: string;
 }
 
-function run({ id, directory }: Site, [program = '', ...args]: string[], input = ''): Promise<Output> {
+function run({ id, directory, commandMs }: Site, [program = '', ...args]: string[], input = ''): Promise<Output> {
   const env = { ...inherited(), KONTIKI_LAB: id, HOME: directory };
   return new Promise((resolve) => {
-    const options = { env, timeout: COMMAND_MS, maxBuffer: OUTPUT_BYTES_MAX };
+    const options = { env, timeout: commandMs, maxBuffer: OUTPUT_BYTES_MAX };
     const child = execFile(program, args, options, (error, stdout, stderr) =>
       resolve({ code: error === null ? 0 : Number(error.code) || 1, stdout, stderr: stderr || (error?.message ?? '') }),
     );
@@ -72,7 +89,7 @@ export class DiskMachine {
 
   constructor(site: Site, name: string) {
     this.name = name;
-    this.address = `192.0.2.${NAMES.indexOf(name) + 1}`;
+    this.address = `192.0.2.${[...NAMES, ...REPLACEMENT_NAMES].indexOf(name) + 1}`;
     this.#site = site;
     const root = join(site.directory, name);
     this.#data = join(root, 'data');
@@ -116,11 +133,11 @@ export class DiskMachine {
 
   /** Starts the machine without its node. */
   async boot(): Promise<void> {
-    const { id, directory } = this.#site;
+    const { id, directory, diskSize, linkRate } = this.#site;
     const bootId = join(directory, `${this.name}-boot-id`);
     writeFileSync(bootId, `${randomUUID()}\n`);
     const mounts = [...this.#disks].map(([image, folder]) => {
-      const format = `truncate -s ${DISK_SIZE} ${image}; mkfs.ext4 -q -m 0 -E lazy_itable_init,lazy_journal_init ${image}`;
+      const format = `truncate -s ${diskSize} ${image}; mkfs.ext4 -q -m 0 -E lazy_itable_init,lazy_journal_init ${image}`;
       const mount = `mkdir -p ${folder}; mount -o loop,noinit_itable ${image} ${folder}; rm -rf ${folder}/lost+found`;
       // The node did not create these folders, so it does not sync them.
       return `${existsSync(image) ? '' : `${format}; `}${mount}; sync -f ${folder} ${folder}/..`;
@@ -143,7 +160,7 @@ export class DiskMachine {
     ip('-n', id, 'link', 'add', `to-${this.name}`, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', `${initPid}`);
     ip('-n', id, 'link', 'set', `to-${this.name}`, 'master', 'lan', 'up');
     const network = `ip address add ${this.address}/24 dev eth0; ip link set eth0 up
-      tc qdisc add dev eth0 root tbf rate ${LINK_RATE} burst 256kb latency 20ms`;
+      tc qdisc add dev eth0 root tbf rate ${linkRate} burst 256kb latency 20ms`;
     await stdoutOf(this.#exec('sh', '-ec', network));
   }
 
@@ -171,6 +188,12 @@ export class DiskMachine {
     await eventually(`the disks of ${this.name} are released`, 60_000, () =>
       Promise.resolve(!loopDevicesBelow(directory).some(({ file }) => this.#disks.has(file))),
     );
+  }
+
+  /** Cuts the power, and deletes the disks. */
+  async destroy(): Promise<void> {
+    await this.powerOff();
+    for (const image of this.#disks.keys()) rmSync(image);
   }
 
   async killVolumeProcess(signal = 'KILL'): Promise<void> {
@@ -230,7 +253,7 @@ export class DiskMachine {
 }
 
 export class DiskMachines {
-  readonly all: DiskMachine[];
+  all: DiskMachine[];
   readonly #site: Site;
 
   private constructor(site: Site) {
@@ -238,15 +261,19 @@ export class DiskMachines {
     this.all = NAMES.map((name) => new DiskMachine(site, name));
   }
 
-  /** Runs `use` with a new cluster, and then removes all that it has left. With `commit`, it runs that release. */
-  static async with(use: (machines: DiskMachines) => Promise<void>, commit?: string): Promise<void> {
+  /** Runs `use` with a new cluster, and then removes all that it has left. */
+  static async with(
+    use: (machines: DiskMachines) => Promise<void>,
+    options: Partial<DiskMachineOptions> = {},
+  ): Promise<void> {
     const turn = await takeTurn();
     reap();
     const id = `${PREFIX}${process.pid}-${randomUUID().slice(0, 5)}`;
-    const machines = new DiskMachines({ id, directory: mkdtempSync(join(tmpdir(), `${id}-`)) });
+    const directory = mkdtempSync(join(tmpdir(), `${id}-`));
+    const machines = new DiskMachines({ ...DEFAULTS, ...options, id, directory });
     ip('netns', 'add', id);
     try {
-      await machines.#start(commit);
+      await machines.#start();
       await use(machines);
     } finally {
       await Promise.all(machines.all.map((machine) => machine.powerOff()));
@@ -256,11 +283,25 @@ export class DiskMachines {
     }
   }
 
-  async #start(commit: string | undefined): Promise<void> {
+  async #start(): Promise<void> {
     const { id, directory } = this.#site;
     chmodSync(directory, 0o755);
     ip('-n', id, 'link', 'add', 'lan', 'up', 'type', 'bridge');
     ip('-n', id, 'address', 'add', `${OUTSIDE_ADDRESS}/24`, 'dev', 'lan');
+    await this.#formCluster(['up']);
+  }
+
+  /** Destroys all machines, and boots three with other names and addresses. The first runs this command, and the others join. */
+  async replaceAll(firstCommand: string[]): Promise<void> {
+    const { directory } = this.#site;
+    await Promise.all(this.all.map((machine) => machine.powerOff()));
+    for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true });
+    this.all = REPLACEMENT_NAMES.map((name) => new DiskMachine(this.#site, name));
+    await this.#formCluster(firstCommand);
+  }
+
+  async #formCluster(firstCommand: string[]): Promise<void> {
+    const { directory, commit } = this.#site;
     const main = commit === undefined ? MAIN : unpackRelease(commit, join(directory, 'release'));
     for (const machine of this.all) {
       machine.main = main;
@@ -268,8 +309,8 @@ export class DiskMachines {
     }
     const flagsOf = ({ name, address }: DiskMachine): string[] =>
       `--name ${name} --host ${address} --runtime process`.split(' ');
-    const first = this.named('a');
-    await first.kontiki('up', ...flagsOf(first));
+    const first = this.any;
+    await first.kontiki(...firstCommand, ...flagsOf(first));
     const target = `${(await first.kontiki('token', 'create')).trim()}@${first.address}:6443`;
     for (const machine of this.all.slice(1)) await machine.kontiki('join', target, ...flagsOf(machine));
     writeFileSync(join(directory, 'kubeconfig'), readFileSync(first.pathOf('kubeconfig')));
