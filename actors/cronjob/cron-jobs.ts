@@ -78,7 +78,7 @@ export function planCronJob(
   const later = { ...idle, state, nextMs, ...(nextMs === undefined ? {} : { wakeAfterMs: nextMs - nowMs }) } as const;
   const due = dueOf(cronJob, schedule, nowMs);
   if (due === undefined || (due.atMs < rescheduledMs && !isInFuture(rescheduledMs, nowMs))) return later;
-  const job = jobFor(cronJob, due.atMs, schedule.zone);
+  const job = buildScheduledJob(cronJob, due.atMs, schedule.zone);
   // An existing Job of this name is treated as the scheduled run, even if another client created it.
   if (isTaken(job.metadata.name ?? '')) return later;
   const warnings = due.isManyMissed ? [MANY_MISSED] : [];
@@ -139,7 +139,7 @@ function dueOf(
   return { atMs: newestCronTime(cron, firstMs, nowMs, zone), isManyMissed: missed > MISSED_MAX };
 }
 
-function jobFor(cronJob: CronJob, atMs: number, zone: string): Job {
+export function buildScheduledJob(cronJob: CronJob, atMs: number, zone: string): Job {
   const { name = '', namespace = '' } = cronJob.metadata;
   const { metadata, spec } = cronJob.spec?.jobTemplate ?? {};
   return {

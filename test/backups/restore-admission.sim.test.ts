@@ -247,3 +247,21 @@ test('a Pod on a silent machine stops a plan only if its volume cannot be fenced
     message: /Pod db-.*'kubectl delete node n1'/,
   });
 });
+
+test('the plan names the refused Pods of a CronJob, unless it is suspended', async (t) => {
+  const job = `{ spec: { template: { spec: ${podSpecText([], 'restartPolicy: Never')} } } }`;
+  const cronJob = (name: string, suspend: boolean): string =>
+    `{ apiVersion: batch/v1, kind: CronJob, metadata: { name: ${name} }, spec: { schedule: '0 3 2 2 *', suspend: ${suspend}, jobTemplate: ${job} } }`;
+  const { world, saved } = await backedUp(cronJob('mail', false), cronJob('paused', true));
+  t.deepEqual((await plan(world, saved)).plan.notes, []);
+  await world.forbid('CREATE', 'pods');
+  t.regex(
+    (await plan(world, saved)).plan.notes.join('\n'),
+    /^the cluster refuses the Pods of CronJob mail: .*not here$/,
+  );
+});
+
+test('the plan for a new namespace says that nothing in it was tried', async (t) => {
+  const { world, saved } = await backedUp();
+  t.regex((await plan(world, saved, { to: 'then' })).plan.notes.join(), /^then does not exist yet, .* not tried/);
+});

@@ -116,6 +116,12 @@ export function requireAdmittedRestore(refusals: readonly AdmissionRefusal[]): v
   throw new Fault('RESTORE_REFUSED', message, 'never');
 }
 
+/** Returns a note for the plan if no dry run has tried its objects. */
+export const describeUntriedSteps = (steps: readonly RestoreStep[], namespace: string): string[] =>
+  steps.some(({ type }) => type === 'createNamespace')
+    ? [`${namespace} does not exist yet, so its objects and Pods were not tried against policies and quotas`]
+    : [];
+
 export const describeAdmissionRefusal = ({ action, message }: Omit<AdmissionRefusal, 'stopsRestore'>): string =>
   `the cluster refuses ${action}: ${message}`;
 

@@ -28,6 +28,7 @@ import {
 import {
   type AdmissionRefusal,
   describeAdmissionRefusal,
+  describeUntriedSteps,
   dryRunRestoreSteps,
   findUndeletableObjects,
   requireAdmittedRestore,
@@ -267,6 +268,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
   const steps = await planSteps(client);
   const preview = buildRestorePreview(steps);
   preview.notes.push(...(await admit(steps, options, undo)).map(describeAdmissionRefusal));
+  if (options.isQuiet !== true) preview.notes.push(...describeUntriedSteps(steps, to));
   const about = { cluster, takenAt: new Date(takenAtMs).toISOString(), from: backup.name, to };
   return {
     plan: { ...about, ...(undo && { undoes: undo.number }), ...(claim && { claim }), ...preview },

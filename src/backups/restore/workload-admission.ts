@@ -28,6 +28,7 @@ import {
   activePodsByWorkload,
   buildWorkloadPod,
   deletesPodsToUpdate,
+  isActiveCronJobItem,
   isWorkloadItem,
   wantedPodCount,
 } from './workloads.ts';
@@ -104,10 +105,11 @@ function outcomeOf(steps: readonly RestoreStep[], today: readonly RestorableObje
 
 async function findRefusedWorkloads(outcome: Outcome, run: WorkloadDryRun): Promise<AdmissionRefusal[]> {
   const limits = podLimitsIn(outcome.objects);
-  const { workloads, otherPods } = await tryWorkloads(outcome, run);
+  const { workloads, cronJobs, otherPods } = await tryWorkloads(outcome, run);
   const each = (pods: readonly Pod[]): PodDemand[] => pods.map((pod) => ({ pod, count: 1 }));
   const standing = each([...otherPods, ...workloads.flatMap(({ kept }) => kept)]);
-  return workloads.flatMap(({ title, next, newCount, owedCount }): AdmissionRefusal[] => {
+  // A CronJob's Pod comes later and ends again, so it is nobody's rival.
+  return [...workloads, ...cronJobs].flatMap(({ title, next, newCount, owedCount }): AdmissionRefusal[] => {
     const action = `${FIXED_TEXTS.restoreWorkloadPods} ${title}`;
     if (next === undefined) return [];
     if (typeof next === 'string') return [{ action, message: next, stopsRestore: owedCount > 0 }];
@@ -126,7 +128,7 @@ async function findRefusedWorkloads(outcome: Outcome, run: WorkloadDryRun): Prom
 async function tryWorkloads(
   { objects, stopped, added }: Outcome,
   { client, live, namespace }: WorkloadDryRun,
-): Promise<{ workloads: Workload[]; otherPods: Pod[] }> {
+): Promise<{ workloads: Workload[]; cronJobs: Workload[]; otherPods: Pod[] }> {
   const today = new Map(restorableObjectsOf(live, namespace).map((item) => [item.title, item]));
   const limits = podLimitsIn(objects);
   const hasSameRanges = deepEqual(limits.ranges, podLimitsIn([...today.values()]).ranges);
@@ -151,9 +153,12 @@ async function tryWorkloads(
     const owedCount = stopped.has(title) ? Math.min(wanted, present.length) : 0;
     workloads.push({ title, kept, newCount, owedCount, next: newCount > 0 ? await tryPod(item) : undefined });
   }
+  const cronJobs: Workload[] = [];
+  for (const item of objects.filter(isActiveCronJobItem))
+    cronJobs.push({ title: item.title, kept: [], newCount: 1, owedCount: 0, next: await tryPod(item) });
   for (const title of stopped) pods.delete(title);
   for (const { title, object } of objects.filter(isPodItem)) pods.set(title, [object as Pod]);
-  return { workloads, otherPods: [...pods.values()].flat() };
+  return { workloads, cronJobs, otherPods: [...pods.values()].flat() };
 }
 
 /** Returns the Pod as admission leaves it, or why it is refused. `isRestored` leaves the limits to pod-limits.ts. */

@@ -1,9 +1,10 @@
 /** The workloads of a namespace: the Pods that each has, and those that its controller would create. Pure. */
+import { buildScheduledJob } from '#actors/cronjob/cron-jobs.ts';
 import { buildDaemonPod } from '#actors/daemonset/pod.ts';
 import { buildJobPod } from '#actors/job/pod.ts';
 import { buildStatefulPod } from '#actors/statefulset/identity.ts';
 import { controllerOf, controllerReference } from '#src/api/object.ts';
-import type { Job } from '#src/api/objects/jobs.ts';
+import type { CronJob, Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { DaemonSet, Deployment, StatefulSet } from '#src/api/objects/workloads.ts';
 import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
@@ -16,6 +17,9 @@ const PLACEHOLDER = 'dryrun';
 
 export const isWorkloadItem = ({ kind }: ObjectWithKind): boolean =>
   kind.custom === undefined && WORKLOADS.includes(kind.resource);
+
+export const isActiveCronJobItem = ({ kind, object }: ObjectWithKind): boolean =>
+  kind.group === 'batch' && kind.resource === 'cronjobs' && (object as CronJob).spec?.suspend !== true;
 
 /** Groups the Pods that have not ended by the title of their workload. A Pod without one has its own title. */
 export function activePodsByWorkload(objects: readonly ObjectWithKind[]): Map<string, Pod[]> {
@@ -48,6 +52,10 @@ export function buildWorkloadPod({ kind, object, uid }: RestorableObject): Pod {
   if (kind.resource === 'daemonsets')
     return buildDaemonPod(owner as DaemonSet, PLACEHOLDER, { node: PLACEHOLDER, earlierEnds: 0 });
   if (kind.resource === 'jobs') return buildJobPod(owner as Job, undefined);
+  if (kind.resource === 'cronjobs') {
+    const job = buildScheduledJob(owner as CronJob, 0, 'UTC');
+    return buildJobPod({ ...job, metadata: { ...job.metadata, uid } }, undefined);
+  }
   const pod = podFromTemplate(owner, template);
   if (kind.resource === 'deployments') {
     pod.metadata.labels = { ...pod.metadata.labels, 'pod-template-hash': PLACEHOLDER };
