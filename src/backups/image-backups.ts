@@ -17,7 +17,13 @@ import {
   storeImages,
 } from './format/images.ts';
 import { markAsDamaged, readOrFindDamage } from './format/damage.ts';
-import { type BackupManifest, findManifest, imageIndexOf } from './format/manifest.ts';
+import {
+  type BackupManifest,
+  findManifest,
+  imageIndexOf,
+  manifestFolderOf,
+  manifestsAmong,
+} from './format/manifest.ts';
 import { type CompressionCodec, readSealedFile } from './format/sealed-files.ts';
 import type { BackupFileStore } from './places/target.ts';
 import { backupContentFolder, indexesAmong } from './format/backup-names.ts';
@@ -73,12 +79,18 @@ export class ImageBackups {
   /** Stores the images in a backup. `failed` names those that are missing, with the reasons. */
   async save(
     backup: BackupAtPlace,
-    { images, isRetry }: { images: readonly LoadedImage[]; isRetry: boolean },
+    {
+      images,
+      isRetry,
+      mayBePruned = false,
+    }: { images: readonly LoadedImage[]; isRetry: boolean; mayBePruned?: boolean },
   ): Promise<{ count: number; failed: string[]; entry: BackupManifest['images'] }> {
     const byDigest = new Map(images.map((image) => [image.digest, image]));
-    const { failed: reasons, ...entry } = await storeImages(this.#storeOf(backup), {
+    const store = this.#storeOf(backup);
+    const { failed: reasons, ...entry } = await storeImages(store, {
       time: backup.time,
       isRetry,
+      reusable: mayBePruned ? await listFilesOfLastImages(backup, store) : undefined,
       digests: new Set(byDigest.keys()),
       withArchive: (digest, take) => this.#withArchive(byDigest.get(digest)!, take),
     });
@@ -181,4 +193,17 @@ export async function storedImagesOf({
     if (!isFault(error, 'BACKUP_BROKEN') && !isFault(error, 'BACKUP_ABSENT')) throw error;
     return new Map();
   }
+}
+
+/**
+ * Returns the index and the chunks that the last backup needs. Chunks are named by their content, so an image that returns would
+ * use old ones again, while a server that is cut off carries out its plan to delete them. No such plan has these files.
+ */
+async function listFilesOfLastImages(backup: BackupAtPlace, store: ImageBackupStore): Promise<Set<string>> {
+  const times = [...manifestsAmong(await backup.place.names(manifestFolderOf(backup).folder)).keys()];
+  const time = times.toSorted().findLast((one) => one <= backup.time);
+  const index = time === undefined ? undefined : (await findManifest({ ...backup, time }))?.images?.index;
+  if (index === undefined) return new Set();
+  const reading = await readOrFindDamage(store, () => readImageIndex(store, index));
+  return new Set(reading.state === 'read' ? [index, ...reading.value.flatMap(({ chunks }) => chunks)] : []);
 }

@@ -71,3 +71,46 @@ for (const [silent, counts] of Object.entries({ a: [3, 1], c: [1, 1] }))
       lab.nowMs += 6 * 3_600_000;
     }
   });
+
+test('a pruning that stands still at any deletion takes no chunk of an image that returns meanwhile', async (t) => {
+  for (let at = 0; ; at += 1) {
+    const { ofA, ofB, lab, prune } = await twoServers();
+    const archive = lab.archives.get('image-1')!;
+    lab.silentServers.push('b');
+    lab.archives.clear();
+    await lab.backUp();
+    let takenAtMs: number | undefined;
+    let calls = 0;
+    ofB.remove = async (name) => {
+      if (calls++ === at) {
+        lab.archives.set('image-1', archive);
+        ({ takenAtMs } = await lab.backUp());
+      }
+      await ofA.remove(name);
+    };
+    await prune();
+    if (takenAtMs === undefined) break;
+    t.deepEqual(await lab.restoreImage(ofA, takenAtMs, 'image-1'), archive, `at deletion ${at}`);
+  }
+});
+
+test('the images of the last backup are not written again while a server is silent', async (t) => {
+  const { files, lab } = await twoServers();
+  const imageFiles = (): string[] => [...files.keys()].filter((path) => path.includes('-images/'));
+  const before = imageFiles();
+  lab.silentServers.push('b');
+  await lab.backUp();
+  t.deepEqual(imageFiles(), before);
+});
+
+for (const keep of [1, 7])
+  test(`a removed server does not complete a backup that its successor has pruned, which keeps ${keep}`, async (t) => {
+    const { ofA, ofB, lab, backUp } = await twoServers();
+    const successor = new WriterLab(() => ofB, { directory: '/share', keep });
+    ofA.put = async (name, bytes) => {
+      await ofB.put(name, bytes);
+      successor.nowMs = lab.nowMs;
+      if (name.endsWith('.chunk')) await successor.backUp(60_000);
+    };
+    await t.throwsAsync(backUp(), { code: 'BACKUP_PLACE_BUSY' });
+  });

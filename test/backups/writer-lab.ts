@@ -54,6 +54,8 @@ export class WriterLab {
   readonly released = new Set<string>();
   /** The pages whose changes the volume's marks miss. */
   readonly unmarked = new Set<number>();
+  /** The other servers. None of them answers. */
+  readonly silentServers: string[] = [];
   readonly #handlers = new Map<string, (from: string, payload: unknown) => Promise<unknown>>();
   readonly request: BackupWriteRequest;
   readonly #volumes: VolumeBackupService;
@@ -68,7 +70,8 @@ export class WriterLab {
   ) {
     this.request = { settings: { schedule: '@daily', timeZone: 'UTC', ...settings }, credentials };
     const onRequest = (method: string, handle: never): void => void this.#handlers.set(method, handle);
-    const wire = { self: 'a', states: () => [], onRequest } as unknown as Peers;
+    const request = (): Promise<never> => Promise.reject(new Error('no link'));
+    const wire = { self: 'a', states: () => [], onRequest, request } as unknown as Peers;
     // Short pauses end at once, and the hours that a backup waits for an upload never do.
     const after: Clock['after'] = (ms, fire) => hurriedClock.after(ms, ms < 60_000 ? fire : () => undefined);
     const clock = { ...hurriedClock, after, wallMs: () => this.nowMs, monotonicMs: () => this.nowMs };
@@ -107,6 +110,7 @@ export class WriterLab {
       crypto,
       keys: () => [clusterKey],
       placeOf: undefined,
+      otherServers: () => this.silentServers,
       volumes: this.#volumes,
       images: this.#images,
       loadedImages: () => Promise.resolve([...this.archives.keys()].map(imageOf)),

@@ -4,6 +4,7 @@ import { folderOfRoot, rootsOfBackup } from '../format/backup-needs.ts';
 import { listStoredChunks, readImageIndex } from '../format/images.ts';
 import { IndexFiles } from '../format/index-files.ts';
 import {
+  type BackupManifest,
   isManifestExpected,
   lostManifestPathOf,
   manifestFolderOf,
@@ -22,10 +23,13 @@ export interface NeededFiles {
   imageCount: number;
 }
 
-/** `time` is that of a backup that was finished. Faults: BACKUP_BROKEN for a damaged index, and those of the place. */
+/**
+ * `time` is that of a backup that was finished, or that is about to get the manifest `unwritten`. Faults: BACKUP_BROKEN for a
+ * damaged index, and those of the place.
+ */
 export async function listNeededFiles(
   place: BackupFileStore,
-  { clusterId, time }: { clusterId: string; time: string },
+  { clusterId, time, unwritten }: { clusterId: string; time: string; unwritten?: BackupManifest },
 ): Promise<NeededFiles> {
   const found: NeededFiles = { all: [], absent: [], volumeCount: 0, imageCount: 0 };
   const add = (path: string, isAbsent: boolean): void => {
@@ -36,8 +40,10 @@ export async function listNeededFiles(
   const manifests = manifestsAmong(await place.names(of.folder));
   const manifestName = manifests.get(time);
   if (manifestName !== undefined) add(`${of.folder}/${manifestName}`, false);
-  else if (isManifestExpected(time, manifests.keys())) found.absent.push(lostManifestPathOf({ clusterId, time }));
-  const manifest = manifestName === undefined ? undefined : await readManifestUnlessDamaged(of, manifestName);
+  else if (unwritten === undefined && isManifestExpected(time, manifests.keys()))
+    found.absent.push(lostManifestPathOf({ clusterId, time }));
+  const manifest =
+    unwritten ?? (manifestName === undefined ? undefined : await readManifestUnlessDamaged(of, manifestName));
 
   const volumes = backupContentFolder(clusterId, 'volumes');
   const listings = new Map<string, string[]>();

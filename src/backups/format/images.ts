@@ -66,17 +66,21 @@ export async function storeImages(
     time,
     digests,
     isRetry = false,
+    reusable,
     withArchive,
   }: {
     time: string;
     digests: ReadonlySet<string>;
     isRetry?: boolean;
+    /** If given, no other file that is there already is used. */
+    reusable?: ReadonlySet<string> | undefined;
     withArchive: <T>(digest: string, take: (archive: AsyncIterable<Uint8Array>) => Promise<T>) => Promise<T>;
   },
 ): Promise<{ index?: string; stored: string[]; failed: Map<string, string> }> {
-  const there = await listStoredChunks(store);
+  const isReusable = (name: string): boolean => reusable?.has(name) ?? true;
+  const there = new Set((await listStoredChunks(store)).values().filter(isReusable));
   const taken = new Set(await store.place.names(store.folder));
-  const last = newestIndexAt(indexesAmong([...taken]), time);
+  const last = newestIndexAt(indexesAmong([...taken].filter(isReusable)), time);
   const reading = last === undefined ? undefined : await readOrFindDamage(store, () => readImageIndex(store, last));
   // A new index replaces a damaged one.
   const before = reading?.state === 'read' ? reading.value : undefined;

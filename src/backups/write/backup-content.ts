@@ -17,11 +17,19 @@ import {
   summarizeVolumeUploads,
 } from './content-plan.ts';
 import { outcomeOf, type StepOutcome } from './outcome.ts';
+import { requireUnprunedBackup } from './overtaken.ts';
 import type { VolumeSaveOutcome } from './upload-turns.ts';
 
 type StoredImages = Awaited<ReturnType<ImageBackups['save']>>;
 type UploadOptions = Pick<Parameters<VolumeBackupService['save']>[0], 'bucket' | 'nextDueMs' | 'trustsFiles'>;
 type BackupAtTarget = BackupAtPlace & { place: BackupTarget };
+
+interface StoreOptions extends UploadOptions {
+  /** True if another server may be deleting what no backup needed when it made its plan. */
+  mayBePruned: boolean;
+  /** The place's listing from before this backup. */
+  earlierNames: readonly string[];
+}
 
 export interface BackupContentSources {
   loadedImages: () => Promise<LoadedImage[]>;
@@ -102,10 +110,13 @@ export class BackupContent {
     }
   }
 
-  /** What is missing is in the result. Faults: those of the place, if the manifest cannot be written. */
-  async store(backup: BackupAtTarget, options: UploadOptions): Promise<BackupContentSummary> {
+  /** What is missing is in the result. Faults: BACKUP_PLACE_BUSY, and those of the place if the manifest cannot be written. */
+  async store(
+    backup: BackupAtTarget,
+    { mayBePruned, earlierNames, ...options }: StoreOptions,
+  ): Promise<BackupContentSummary> {
     await this.capture();
-    const { entry, ...images } = await this.#storeImages(backup);
+    const { entry, ...images } = await this.#storeImages(backup, mayBePruned);
     const { entries, ...volumes } = summarizeVolumeUploads(this.#attempt, await this.#uploadVolumes(backup, options));
     const omitsVolumes = this.#settings.volumes === false;
     const hasVolumes = omitsVolumes || entries?.every(({ state }) => state !== undefined && !state.lostBlocks) === true;
@@ -120,6 +131,7 @@ export class BackupContent {
     };
     const hasImages = images.count + images.failed.length > 0;
     const isBare = entries?.length === 0 && !hasImages && !(await hasContentFolders(backup));
+    if (!isBare) await requireUnprunedBackup(backup, manifest, earlierNames);
     if (!isBare && !deepEqual(manifest, this.#attempt.earlier)) await writeManifest(backup, manifest);
     this.#written = manifest;
     return {
@@ -129,7 +141,7 @@ export class BackupContent {
     };
   }
 
-  async #storeImages(backup: BackupAtPlace): Promise<StoredImages> {
+  async #storeImages(backup: BackupAtPlace, mayBePruned: boolean): Promise<StoredImages> {
     const earlier = this.#attempt.earlier?.images;
     const failure = (why: string): StoredImages => ({ count: 0, failed: [why], entry: earlier });
     const listed: LoadedImage[] = [];
@@ -142,7 +154,9 @@ export class BackupContent {
     const all = listed.filter(({ digest }) => named?.has(digest) ?? true);
     const images = [...new Map(all.map((one) => [`${one.namespace} ${one.name} ${one.digest}`, one])).values()];
     if (images.length + (named?.size ?? 0) === 0) return { count: 0, failed: [], entry: { stored: [], missing: [] } };
-    const outcome = await outcomeOf(this.#sources.images.save(backup, { images, isRetry: named !== undefined }));
+    const outcome = await outcomeOf(
+      this.#sources.images.save(backup, { images, isRetry: named !== undefined, mayBePruned }),
+    );
     if (outcome.state === 'failed') return failure(outcome.failure);
     const saved = outcome.value;
     const { stored = [], missing = [] } = saved.entry ?? {};

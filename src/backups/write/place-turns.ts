@@ -38,12 +38,15 @@ export class PlaceTurns {
     options.wire.onRequest(ACTIVITY_RPC, async () => this.#own ?? null);
   }
 
-  async beginWriting(place: string): Promise<void> {
+  /** Waits for the pruning of other servers. Returns true if one may be deleting files even so. */
+  async beginWriting(place: string): Promise<boolean> {
     const { clock } = this.#options;
     this.#own = { place, doing: 'writing' };
     const untilMs = clock.monotonicMs() + WAIT_MS;
-    while ((await this.#askOthers({ place, doing: 'pruning' })).isActive && clock.monotonicMs() < untilMs)
-      await pause(clock, POLL_MS);
+    for (; ; await pause(clock, POLL_MS)) {
+      const { isActive, silent } = await this.#askOthers({ place, doing: 'pruning' });
+      if (!isActive || clock.monotonicMs() >= untilMs) return isActive || silent.length > 0;
+    }
   }
 
   /** Asks whether another server writes to the place, so that this one must not prune. */

@@ -17,8 +17,8 @@ export interface BackupRun {
   unfinishedMs?: number | undefined;
   /** Runs when the objects are written. If it throws, no older backup is removed. */
   confirm?: (name: string) => Promise<void>;
-  /** Stores the volumes and images, and the manifest. */
-  addContent?: (time: string) => Promise<void>;
+  /** Stores the volumes and images, and the manifest. `earlierNames` is the listing from before this backup. */
+  addContent?: (time: string, earlierNames: readonly string[]) => Promise<void>;
   /** By default only the backups' own files are pruned. */
   pruner?: BackupPruner;
 }
@@ -59,7 +59,7 @@ export async function writeAndPruneBackups(run: BackupRun): Promise<FinishedBack
       : (await target.open(name)).size;
   await run.confirm?.(name);
   const newest = formatBackupTimestamp(takenAtMs);
-  await run.addContent?.(newest).catch(pruneAndFail);
+  await run.addContent?.(newest, before).catch(pruneAndFail);
   const written = { place: backupLocationOf(target, name), bytes, takenAtMs };
   // The backup succeeds even if nothing can be removed.
   const pruning = await outcomeOf(pruner.prune(target, { ...settings, now, newest }));

@@ -283,7 +283,7 @@ class BackupWriter {
     await target.requireSamePlace();
     // Read first, so that this backup already replaces what is damaged.
     const reading = await outcomeOf(this.#readBackDueFiles(target, request));
-    await this.#turns.beginWriting(target.place);
+    const mayBePruned = await this.#turns.beginWriting(target.place);
     const unfinished = await this.#findUnfinished(target, request);
     await this.#reconcileSnapshots(target, unfinished);
     // Backup names have a resolution of one second.
@@ -301,11 +301,11 @@ class BackupWriter {
       unfinishedMs: unfinished && request.unfinishedMs,
       pruner: this.#pruner,
       confirm: (name) => findBackupAgain(openPlace, place, name),
-      addContent: async (time) => {
+      addContent: async (time, earlierNames) => {
         const bucket = settings.s3 && credentials && { s3: settings.s3, credentials };
         summary = await content.store(
           { place: target, clusterId, time, ...options.ownKey() },
-          { bucket, nextDueMs, trustsFiles: this.#pruner.vouchesFor(target.place) },
+          { bucket, nextDueMs, trustsFiles: this.#pruner.vouchesFor(target.place), mayBePruned, earlierNames },
         );
         await target.requireSamePlace();
       },
