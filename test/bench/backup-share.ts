@@ -4,6 +4,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { readBackAllFiles } from '#src/backups/check/read-back.ts';
 import { backupContentFolder, indexNameOf } from '#src/backups/format/backup-names.ts';
 import { writeSealedFile } from '#src/backups/format/sealed-files.ts';
@@ -25,9 +26,10 @@ import { createClock } from '#src/drivers/clock.ts';
 import { BackupFolders } from '#src/host/backup-folders/backup-folders.ts';
 import { crypto, memoryPlace } from '#test/backups/memory-place.ts';
 import { canMountShare, SlowShare } from '#test/support/slow-share.ts';
-import { row, titles } from './load.ts';
+import { median, row, titles } from './load.ts';
 import { inScratch } from './scratch.ts';
 
+const CONTROL = 'control: open each in turn';
 const DELAY_MS = 3;
 const RANGE = { packs: 128, pages: 2 ** 18 };
 const KEY = 'ab'.repeat(32);
@@ -35,6 +37,15 @@ const VOLUME = 'pvc-1';
 const TIME = '20260101T000000Z';
 const CUT = 'backup-1767225600000';
 const SAMPLED_FILES = 200;
+/** The kernel caches the share's names and attributes for a second. */
+const CACHE_MS = 1100;
+
+interface Timing {
+  what: string;
+  packs: number;
+  seconds: number;
+  calls: number;
+}
 
 interface StoredVolume {
   clusterId: string;
@@ -46,7 +57,14 @@ const SMALL = { clusterId: 'bbbbbbbb', rangeCount: 16 };
 
 const folderOf = ({ clusterId }: StoredVolume): string => `${backupContentFolder(clusterId, 'volumes')}/${VOLUME}`;
 
-export async function backupShareBench({ quick }: { quick: boolean }): Promise<void> {
+export async function backupShareBench({
+  quick,
+  rounds = 5,
+}: {
+  quick: boolean;
+  rounds?: number | undefined;
+}): Promise<void> {
+  if (!(Number.isInteger(rounds) && rounds > 0)) throw new Error(`--rounds is ${rounds}; give a whole number from 1`);
   if (!canMountShare()) throw new Error('this benchmark needs root and FUSE');
   const large = { clusterId: 'aaaaaaaa', rangeCount: quick ? 16 : 1024 };
   await inScratch({
@@ -62,21 +80,25 @@ export async function backupShareBench({ quick }: { quick: boolean }): Promise<v
       const disk = new BackupFolders({ clock: createClock(), problems }).open(point);
       return { share, place: createDirectoryBackupTarget(disk, point) };
     },
-    use: ({ share, place }) => measure(share, place, large),
+    use: ({ share, place }) => measure(share, place, { large, rounds }),
   });
 }
 
-async function measure(share: SlowShare, place: BackupTarget, large: StoredVolume): Promise<void> {
+async function measure(
+  share: SlowShare,
+  place: BackupTarget,
+  { large, rounds }: { large: StoredVolume; rounds: number },
+): Promise<void> {
   const blocks = blocksFolderOf(folderOf(SMALL));
   const sample = (await place.names(blocks)).slice(0, SAMPLED_FILES);
-  let openMs: number | undefined;
+  const timings: Timing[] = [];
   async function timed(what: string, packs: number, work: () => Promise<void>): Promise<void> {
+    await sleep(CACHE_MS);
     const before = await share.counts();
     const beganMs = performance.now();
     await work();
-    const ms = performance.now() - beganMs;
-    openMs ??= ms / packs;
-    row([what, packs, ms / 1000, (await share.counts()).calls - before.calls, (openMs * packs) / ms]);
+    const seconds = (performance.now() - beganMs) / 1000;
+    timings.push({ what, packs, seconds, calls: (await share.counts()).calls - before.calls });
   }
   async function collect({ clusterId }: StoredVolume, times: string[]): Promise<void> {
     const kept = times.map((time) => ({ time, manifest: undefined }));
@@ -84,14 +106,15 @@ async function measure(share: SlowShare, place: BackupTarget, large: StoredVolum
     const { trouble, damage } = await collectBackupContent(run);
     assert(trouble === undefined && damage.files.size === 0, `pruning has failed: ${trouble}`);
   }
-  titles(['Work', 'Packs', 'Seconds', 'Calls', 'Times as fast for each pack']);
-  await timed('control: open each in turn', sample.length, async () => {
-    for (const name of sample) await place.open(`${blocks}/${name}`);
-  });
-  await timed("a restore's plan for the volume", large.rangeCount * RANGE.packs, async () => {
-    const found = await findVolumeBackupContent({ place, clusterId: large.clusterId, time: TIME }, VOLUME);
-    assert(found !== undefined && found.damage === undefined, `the plan has failed: ${found?.damage}`);
-  });
+  for (let round = 0; round < rounds; round += 1) {
+    await timed(CONTROL, sample.length, async () => {
+      for (const name of sample) await place.open(`${blocks}/${name}`);
+    });
+    await timed("a restore's plan for the volume", large.rangeCount * RANGE.packs, async () => {
+      const found = await findVolumeBackupContent({ place, clusterId: large.clusterId, time: TIME }, VOLUME);
+      assert(found !== undefined && found.damage === undefined, `the plan has failed: ${found?.damage}`);
+    });
+  }
   await timed('pruning that deletes nothing', large.rangeCount * RANGE.packs, () => collect(large, [TIME]));
   const packs = SMALL.rangeCount * RANGE.packs;
   await timed('verify', packs, async () => {
@@ -102,6 +125,26 @@ async function measure(share: SlowShare, place: BackupTarget, large: StoredVolum
   });
   await timed('pruning that deletes all', packs, () => collect(SMALL, []));
   assert((await place.names(blocks)).length === 0, 'pruning has left files');
+  printTimings(timings);
+}
+
+function printTimings(timings: readonly Timing[]): void {
+  const byWork = Map.groupBy(timings, ({ what }) => what);
+  const perPack = (what: string): number => median(byWork.get(what)!.map(({ seconds, packs }) => seconds / packs));
+  titles(['Work', 'Packs', 'Rounds', 'Median, s', 'Slowest, s', 'Calls', 'Times as fast for each pack']);
+  for (const [what, all] of byWork) {
+    const seconds = all.map((one) => one.seconds);
+    const calls = median(all.map((one) => one.calls));
+    row([
+      what,
+      all[0]!.packs,
+      all.length,
+      median(seconds),
+      Math.max(...seconds),
+      calls,
+      perPack(CONTROL) / perPack(what),
+    ]);
+  }
 }
 
 async function storeVolume(root: string, volume: StoredVolume): Promise<void> {

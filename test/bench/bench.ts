@@ -47,7 +47,7 @@
  *   npm run bench -- backups [--quick] [--rounds 2] [--period 300] [--scale 680]      pgbench on 10 GB with and without a backup every five minutes;
  *     two hours and 100 GB of disk, or with --quick on 1.5 GB with one every 45 s, in over 10 minutes; needs root (backups.ts)
  *   npm run bench -- backups --only restic [--quick] [--rounds 3]      backups and a restore of 2 GiB compared with restic; 10 minutes, needs root (backup-peers.ts)
- *   npm run bench -- backups --only share [--quick]      planning, pruning and verifying 131,072 files on a slow share; 3 minutes, needs root (backup-share.ts)
+ *   npm run bench -- backups --only share [--quick] [--rounds 5]      planning, pruning and verifying 131,072 files on a slow share; 3 minutes, needs root (backup-share.ts)
  *   npm run bench -- outage [--only reboot,upgrade,engine,crash,loaded,busy] [--rounds 3]      what clients of PostgreSQL and of a site notice of these events;
  *     7 minutes, needs root, dockerd, PostgreSQL and busybox (outage.ts)
  *   npm run bench -- dns-records      what Chromium does when one of a name's addresses is dead; 3 minutes, needs root (dns-records.ts)
@@ -294,7 +294,7 @@ if (positionals[0] === 'backups' && values.only === 'restic') {
   process.exit();
 }
 if (positionals[0] === 'backups' && values.only === 'share') {
-  await backupShareBench({ quick: values.quick });
+  await backupShareBench({ quick: values.quick, rounds: comparison.rounds });
   process.exit();
 }
 if (positionals[0] === 'backups') {
