@@ -79,6 +79,7 @@ const MAY_IMPORT = {
     'server',
     'network',
     'volumes',
+    'actors/cronjob/job.ts',
     'actors/daemonset/pod.ts',
     'actors/job/pod.ts',
     'actors/statefulset/identity.ts',

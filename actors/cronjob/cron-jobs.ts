@@ -1,19 +1,21 @@
 /** The CronJob controller, which creates a Job at each scheduled time. `planCronJob` decides which Jobs are due. */
+import { buildScheduledJob, SCHEDULED_AT_ANNOTATION } from '#actors/cronjob/job.ts';
 import { wakeOwnerOf } from '#actors/controllers/wakes.ts';
-import { formatZonedTime, isTimeZone, newestCronTime, nextCronTime } from '#src/api/cron-times.ts';
+import { isTimeZone, newestCronTime, nextCronTime } from '#src/api/cron-times.ts';
 import type { CronJob, Job, CronJobStatus } from '#src/api/objects/jobs.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { BY_CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
 import { CRON_JOBS, JOBS } from '#src/api/resources.ts';
-import { controllerReference, deepEqual, formatTime } from '#src/api/object.ts';
+import { deepEqual, formatTime } from '#src/api/object.ts';
 import { type CronSchedule, parseCron } from '#src/api/cron.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import type { PlannedEvent, ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
 import type { LifecycleStateTable } from '../life.ts';
 
-export const SCHEDULED_AT_ANNOTATION = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
+export { SCHEDULED_AT_ANNOTATION };
+
 /** The number of missed schedule times above which a warning Event is recorded. */
 const MISSED_MAX = 100;
 const SUCCESSFUL_KEPT = 3;
@@ -137,23 +139,6 @@ function dueOf(
   const secondMs = nextCronTime(cron, firstMs, zone) ?? Number.POSITIVE_INFINITY;
   const missed = Math.floor((nowMs - firstMs) / (secondMs - firstMs)) + 1;
   return { atMs: newestCronTime(cron, firstMs, nowMs, zone), isManyMissed: missed > MISSED_MAX };
-}
-
-export function buildScheduledJob(cronJob: CronJob, atMs: number, zone: string): Job {
-  const { name = '', namespace = '' } = cronJob.metadata;
-  const { metadata, spec } = cronJob.spec?.jobTemplate ?? {};
-  return {
-    apiVersion: 'batch/v1',
-    kind: 'Job',
-    metadata: {
-      name: `${name}-${Math.floor(atMs / 60_000)}`,
-      namespace,
-      ...(metadata?.labels === undefined ? {} : { labels: { ...metadata.labels } }),
-      annotations: { ...metadata?.annotations, [SCHEDULED_AT_ANNOTATION]: formatZonedTime(atMs, zone) },
-      ownerReferences: [controllerReference({ ...cronJob, apiVersion: 'batch/v1', kind: 'CronJob' })],
-    },
-    ...(spec === undefined ? {} : { spec }),
-  };
 }
 
 /** Returns the scheduled time of a Job; undefined for a Job that a user created manually from the CronJob. */

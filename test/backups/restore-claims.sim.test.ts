@@ -104,7 +104,10 @@ test('a namespace restore rebinds claims to their static PersistentVolumes unles
       ['one', 'Bound', undefined],
     ],
   );
-  t.deepEqual(plan.notes, ['VolumeSnapshot monday is not restored: a backup has no content of snapshots']);
+  t.deepEqual(plan.notes, [
+    'VolumeSnapshot monday is not restored: a backup has no content of snapshots',
+    'shop does not exist yet, so its objects and Pods were not tried against policies and quotas',
+  ]);
   t.deepEqual(await world.list('VolumeSnapshot'), []);
 });
 

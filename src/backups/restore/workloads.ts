@@ -1,5 +1,5 @@
 /** The workloads of a namespace: the Pods that each has, and those that its controller would create. Pure. */
-import { buildScheduledJob } from '#actors/cronjob/cron-jobs.ts';
+import { buildScheduledJob } from '#actors/cronjob/job.ts';
 import { buildDaemonPod } from '#actors/daemonset/pod.ts';
 import { buildJobPod } from '#actors/job/pod.ts';
 import { buildStatefulPod } from '#actors/statefulset/identity.ts';
@@ -10,6 +10,7 @@ import type { DaemonSet, Deployment, StatefulSet } from '#src/api/objects/worklo
 import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
 import { podFromTemplate } from '#src/api/pod-template.ts';
 import { formatStoredObjectTitle, isPodItem, type ObjectWithKind, type RestorableObject } from './namespace.ts';
+import type { RestoreStep } from './restore-steps.ts';
 
 const WORKLOADS = ['deployments', 'replicasets', 'replicationcontrollers', 'statefulsets', 'daemonsets', 'jobs'];
 /** Stands for the hash of a template, and for a node, in a Pod that is only tried. */
@@ -20,6 +21,12 @@ export const isWorkloadItem = ({ kind }: ObjectWithKind): boolean =>
 
 export const isActiveCronJobItem = ({ kind, object }: ObjectWithKind): boolean =>
   kind.group === 'batch' && kind.resource === 'cronjobs' && (object as CronJob).spec?.suspend !== true;
+
+/** Returns the titles of what this step stops or deletes. */
+export function stoppedTitlesOf(step: RestoreStep): string[] {
+  if (step.type === 'stopPods') return step.stops;
+  return step.type === 'pause' || step.type === 'delete' ? [step.target.title] : [];
+}
 
 /** Groups the Pods that have not ended by the title of their workload. A Pod without one has its own title. */
 export function activePodsByWorkload(objects: readonly ObjectWithKind[]): Map<string, Pod[]> {
