@@ -8,7 +8,7 @@ import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { isSameObject, manifestsOfStory } from '#src/sim/story/steps.ts';
-import { TOKEN_SECRET_TYPE } from './pod-sources.ts';
+import { TOKEN_SECRET_TYPE } from '#src/api/pod-sources.ts';
 import type { ActorStory } from './story.ts';
 import { bindsClaims } from './volumes.ts';
 
