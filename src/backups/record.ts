@@ -16,6 +16,7 @@ import type { ReadBackPosition } from './check/read-back.ts';
 
 export const BACKUP_STATUS_CONFIG_MAP = 'backups-status';
 const TEXT_LENGTH_MAX = 1000;
+const LONG_LIST_ITEMS_MIN = 5;
 const UNCOVERED_NAMES_MAX = 20;
 const AFFECTED_NAMES_MAX = 500;
 
@@ -127,8 +128,22 @@ export const formatRecordTime = (atMs: number): string => new Date(atMs).toISOSt
 
 export const recordedText = (text: string): string => text.slice(0, TEXT_LENGTH_MAX);
 
-export const recordedList = (items: readonly string[] = [], separator = '; '): string | undefined =>
-  items.length === 0 ? undefined : recordedText(items.join(separator));
+/** A list that is too long gets shorter items, and then says how many it leaves out. */
+export function recordedList(items: readonly string[] = [], separator = '; '): string | undefined {
+  if (items.length === 0) return undefined;
+  const whole = items.join(separator);
+  if (whole.length <= TEXT_LENGTH_MAX) return whole;
+  const room = TEXT_LENGTH_MAX - `${separator}and ${items.length} more`.length;
+  const each = Math.floor(room / Math.min(items.length, LONG_LIST_ITEMS_MIN)) - separator.length;
+  const named: string[] = [];
+  for (const item of items) {
+    const short = item.length > each ? `${item.slice(0, each - 1)}…` : item;
+    if ([...named, short].join(separator).length > room)
+      return [...named, `and ${items.length - named.length} more`].join(separator);
+    named.push(short);
+  }
+  return named.join(separator);
+}
 
 type BackupLacks = Pick<BackupStatusRecord, 'missing' | 'missingImages' | 'lostBlocks'>;
 
