@@ -3,6 +3,7 @@ import test from 'ava';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { findRestoreObstacles, type RestorabilityCheck } from '#src/backups/check/restorable.ts';
 import { computeBackupCoverage } from '#src/backups/coverage.ts';
+import { recordedList } from '#src/backups/record.ts';
 import { restorableObjectsOf } from '#src/backups/restore/namespace.ts';
 import {
   planRestore,
@@ -264,4 +265,89 @@ test('the plan names the refused Pods of a CronJob, unless it is suspended', asy
 test('the plan for a new namespace says that nothing in it was tried', async (t) => {
   const { world, saved } = await backedUp();
   t.regex((await plan(world, saved, { to: 'then' })).plan.notes.join(), /^then does not exist yet, .* not tried/);
+});
+
+const DATABASE = workloadText('Deployment', 'db', podSpecText(['data']));
+
+for (const [operation, resource, unless, action] of [
+  ['UPDATE', 'deployments', 'object.spec.replicas > 0', 'stopping Deployment db'],
+  ['UPDATE', 'deployments', 'object.spec.replicas == 0', 'starting Deployment db'],
+  ['DELETE', 'pods', 'false', 'deleting Pod db-'],
+  ['UPDATE', 'persistentvolumes', 'object.spec.claimRef == oldObject.spec.claimRef', 'changing PersistentVolume'],
+] as const)
+  test(`a policy that refuses ${action} is an obstacle, and stops the plan`, async (t) => {
+    const { world, saved } = await backedUp(DATABASE);
+    await world.forbid(operation, resource, unless);
+    const message = new RegExp(`refuses ${action}.*not here`);
+    t.regex(await obstaclesOf(world, saved), message);
+    await t.throwsAsync(plan(world, saved), { message });
+  });
+
+test("a workload is not stopped if a policy refuses both the backup's number of Pods and today's", async (t) => {
+  const { world, saved } = await backedUp(DATABASE);
+  await world.patch('Deployment', 'db', { spec: { replicas: 2 } });
+  await world.forbid('UPDATE', 'deployments', 'object.spec.replicas == 0');
+  await t.throwsAsync(plan(world, saved), { message: /refuses starting Deployment db/ });
+});
+
+for (const [kind, use] of Object.entries({
+  ServiceAccount: 'serviceAccountName: app',
+  Secret: 'initContainers: [{ name: i, image: app, envFrom: [{ secretRef: { name: app } }] }]',
+}))
+  test(`a backup that lacks a running Pod's ${kind} stops nothing, and one that has it brings it back`, async (t) => {
+    const text = `{ apiVersion: v1, kind: ${kind}, metadata: { name: app } }`;
+    const { world, saved } = await backedUp(text, workloadText('Deployment', 'db', podSpecText(['data'], use)));
+    t.is(await obstaclesOf(world, saved), '');
+    await world.delete(kind, 'app');
+    t.regex((await plan(world, saved)).plan.notes.join(), /after an undo of this restore/);
+    const lacking = await world.backUp();
+    const message = new RegExp(`Deployment db: .*there is no ${kind}/app`);
+    t.regex(await obstaclesOf(world, lacking), message);
+    await world.apply(text);
+    await t.throwsAsync(plan(world, lacking), { message });
+    await t.notThrowsAsync(plan(world, lacking, { keepsNew: true }));
+    await world.patch('Deployment', 'db', { spec: { replicas: 2 } });
+    await t.throwsAsync(plan(world, lacking), { message });
+  });
+
+test('the plan says that a policy was not tried with the parameter that it restores', async (t) => {
+  const { world, saved } = await backedUp(mapText('allowed'));
+  await world.forbid('CREATE', 'pods', 'true');
+  await world.patch('ValidatingAdmissionPolicy', 'rule', {
+    spec: { paramKind: { apiVersion: 'v1', kind: 'ConfigMap' } },
+  });
+  const paramRef = { name: 'allowed', parameterNotFoundAction: 'Deny' };
+  await world.patch('ValidatingAdmissionPolicyBinding', 'rule', { spec: { paramRef } });
+  t.deepEqual((await plan(world, saved)).plan.notes, []);
+  await world.patch('ConfigMap', 'allowed', { data: { image: 'app' } });
+  t.regex((await plan(world, saved)).plan.notes.join(), /changes ConfigMap allowed, which the policy rule reads/);
+});
+
+for (const [server, resource, more, isObstacle] of [
+  ['db', 'persistentvolumeclaims', '', true],
+  ['web', 'persistentvolumeclaims', '', false],
+  ['db', 'secrets', '', false],
+  ['db', 'persistentvolumeclaims', 'failurePolicy: Ignore', false],
+  ['db', 'persistentvolumeclaims', 'namespaceSelector: { matchLabels: { other: one } }', false],
+] as const)
+  test(`a webhook of ${server} for ${resource} (${more}) is ${isObstacle ? 'an' : 'no'} obstacle to stopping db`, async (t) => {
+    const { world, saved } = await backedUp(
+      DATABASE,
+      workloadText('Deployment', 'web', podSpecText([])),
+      `{ apiVersion: v1, kind: Service, metadata: { name: hook }, spec: { selector: { app: ${server} }, ports: [{ port: 443 }] } }`,
+    );
+    await world.apply(`{ apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: { name: hook },
+      webhooks: [{ name: hook.example.com, sideEffects: None, admissionReviewVersions: [v1], clientConfig: { service: { namespace: shop, name: hook } },
+      rules: [{ apiGroups: [''], apiVersions: [v1], operations: [CREATE], resources: [${resource}] }], ${more} }] }`);
+    // Nothing serves webhooks in this fixture, so the dry runs may add obstacles of their own.
+    t.is((await obstaclesOf(world, saved)).includes('which the restore stops'), isObstacle);
+  });
+
+test('a long list of obstacles names the first ones, and counts the rest', (t) => {
+  const text = recordedList(
+    Array.from({ length: 7 }, (_, at) => `ns${at}: ${'x'.repeat(400)}`),
+    '\n',
+  )!;
+  t.regex(text, /^(ns\d: x+…\n){5}and 2 more$/);
+  t.true(text.length <= 1000);
 });

@@ -121,14 +121,14 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
     }
   }
 
-  /** Adds the policy `rule`, which refuses this operation on a resource of the core group with `not here`. */
-  async forbid(operation: string, resource: string): Promise<void> {
-    const rule = `{ apiGroups: [''], apiVersions: [v1], operations: [${operation}], resources: [${resource}] }`;
+  /** Adds the policy `rule`, which refuses this operation on a resource with `not here`. */
+  async forbid(operation: string, resource: string, unless = 'false'): Promise<void> {
+    const rule = `{ apiGroups: ['', apps], apiVersions: [v1], operations: [${operation}], resources: [${resource}] }`;
     await this.apply(`
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata: { name: rule }
-spec: { matchConstraints: { resourceRules: [${rule}] }, validations: [{ expression: 'false', message: not here }] }
+spec: { matchConstraints: { resourceRules: [${rule}] }, validations: [{ expression: '${unless}', message: not here }] }
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -51,7 +51,8 @@ export async function findLatestBackups(
   { keys, own, nowMs }: { keys: readonly string[]; own?: { clusterId: string; keys: string[] }; nowMs: number },
 ): Promise<string[]> {
   const names = (await target.list()).filter((name) => parseBackupName(name) !== undefined).toSorted();
-  if (names.length === 0) throw new Fault('BACKUP_ABSENT', `there is no backup in ${target.place}`, 'never');
+  if (names.length === 0)
+    throw new Fault('BACKUP_ABSENT', `there is no backup in ${target.place}; if that is a share, mount it`, 'never');
   const last: Candidate[] = [];
   for (const all of Map.groupBy(names, (name) => parseBackupName(name)?.cluster).values())
     last.push(await lastWritten(target, all));

@@ -12,9 +12,12 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { NAMESPACES, PERSISTENT_VOLUMES, type ResourceRef } from '#src/api/resources.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { isPodBeingDeleted } from '#src/api/pod-state.ts';
+import { NAMESPACES, PERSISTENT_VOLUMES, PODS, type ResourceRef } from '#src/api/resources.ts';
 import { Fault } from '#src/base/fault.ts';
 import { found, type Client } from '#src/client/client.ts';
+import { retryOnConflict } from '#src/client/conflicts.ts';
 import {
   formatStoredObjectTitle,
   isPodItem,
@@ -23,7 +26,9 @@ import {
   restoreOntoLiveObject,
 } from './namespace.ts';
 import { isUnansweredRequest } from './patience.ts';
-import type { RestoreStep, RestoreTargetObject } from './restore-steps.ts';
+import type { RestoreStep } from './restore-steps.ts';
+import { waitsForPod } from './silent-machines.ts';
+import { targetAfterStep, type TargetEditStep, volumeAfterStep } from './step-edits.ts';
 
 const NAMED_MAX = 3;
 
@@ -39,6 +44,7 @@ export interface AdmissionRefusal {
 export interface RestoreDryRun {
   client: Client;
   namespace: string;
+  pods: readonly Pod[];
   /** The live objects that an undo would have to create again, if the restore deletes them. Empty for an undo itself. */
   undoable: readonly RestorableObject[];
   /** True if the steps add a copy of a claim. Unlike a restored object, a copy must fit the namespace's limits. */
@@ -48,43 +54,120 @@ export interface RestoreDryRun {
 /** Returns what admission refuses of these steps. It changes nothing. Faults: those of a cluster that gives no answer. */
 export async function dryRunRestoreSteps(
   steps: readonly RestoreStep[],
-  { client, namespace, undoable, isClaimCopy }: RestoreDryRun,
+  run: RestoreDryRun,
 ): Promise<AdmissionRefusal[]> {
-  const refusals: AdmissionRefusal[] = [];
-  const record = (action: string, stopsRestore: boolean, message: string | undefined): void =>
-    void (message !== undefined && refusals.push({ action, message, stopsRestore }));
-  const live = new Map(undoable.map((item) => [item.uid, item]));
-  const added = new Set(steps.flatMap(addedTitleOf));
+  const refusals = new Map<string, AdmissionRefusal>();
+  const whole = {
+    added: new Set(steps.flatMap(addedTitleOf)),
+    updated: new Set<string>(),
+    undoableByUid: new Map(run.undoable.map((item) => [item.uid, item])),
+  };
   for (const step of steps) {
-    if (step.type === 'fill' && step.isResumed !== true)
-      record(`creating the volume of ${step.claim}`, true, await dryRunCreate(client, PERSISTENT_VOLUMES, step.volume));
-    if (step.type === 'createNamespace') {
-      record(`creating the namespace ${namespace}`, true, await dryRunCreate(client, NAMESPACES, step.object));
-      // The API admits nothing into a namespace that does not exist. Such a restore has nothing to delete either.
-      break;
+    for (const { action, send, stopsRestore = true } of trialsOf(step, { ...run, ...whole })) {
+      const message = await send();
+      if (message !== undefined) refusals.set(action, { action, message, stopsRestore });
+      else if (step.type === 'update') whole.updated.add(step.item.title);
     }
-    if (step.type === 'delete') {
+    // The API admits nothing into a namespace that does not exist. Such a restore has nothing to delete either.
+    if (step.type === 'createNamespace') break;
+  }
+  return [...refusals.values()];
+}
+
+interface Trial {
+  action: string;
+  /** Returns why the write is refused. */
+  send: () => Promise<string | undefined>;
+  /** True by default. */
+  stopsRestore?: boolean;
+}
+
+interface TrialContext extends RestoreDryRun {
+  /** The titles of what all steps add, and of what the steps so far could update. */
+  added: ReadonlySet<string>;
+  updated: ReadonlySet<string>;
+  undoableByUid: ReadonlyMap<string, RestorableObject>;
+}
+
+/** It has no default, so that a new type of step does not compile until it is tried, or listed as harmless. */
+function trialsOf(step: RestoreStep, context: TrialContext): Trial[] {
+  const { client, namespace, added, updated, undoableByUid, isClaimCopy } = context;
+  const editing = (verb: string, edit: TargetEditStep): Trial => ({
+    action: `${verb} ${edit.target.title}`,
+    send: () => dryRunEdit(client, { ...edit.target, namespace }, (live) => targetAfterStep(edit, live)),
+  });
+  switch (step.type) {
+    case 'fill': {
+      const send = () => dryRunCreate(client, PERSISTENT_VOLUMES, step.volume);
+      return step.isResumed === true ? [] : [{ action: `creating the volume of ${step.claim}`, send }];
+    }
+    case 'createNamespace':
+      return [
+        { action: `creating the namespace ${namespace}`, send: () => dryRunCreate(client, NAMESPACES, step.object) },
+      ];
+    // A new volume is tried once it is filled, which is still before the first deletion.
+    case 'retain':
+    case 'reserve':
+    case 'park':
+    case 'release': {
+      const change = (live: PersistentVolume) => volumeAfterStep(step, live, namespace);
+      const send = () => dryRunEdit(client, { kind: PERSISTENT_VOLUMES, name: step.volume }, change);
+      return [{ action: `changing PersistentVolume ${step.volume}`, send }];
+    }
+    case 'pause':
+      return [editing('stopping', step), ...podDeletionsOf(step, context)];
+    case 'stopPods':
+      return podDeletionsOf(step, context);
+    case 'resume':
+      // An update starts it too, with the backup's fields.
+      return updated.has(step.target.title) ? [] : [editing('starting', step)];
+    case 'disown':
+      return [editing('changing the owners of', step)];
+    case 'delete': {
       const { uid, title } = step.target;
-      record(`deleting ${title}`, true, await dryRunDelete(client, step.target, namespace));
-      const item = live.get(uid);
-      if (item)
-        record(
-          `creating today's ${title} again, as an undo of this restore would`,
-          true,
-          await dryRunRestoredObject(client, item),
-        );
+      const deleting = { action: `deleting ${title}`, send: () => dryRunDelete(client, step.target, namespace) };
+      const item = undoableByUid.get(uid);
+      const action = `creating today's ${title} again, as an undo of this restore would`;
+      return item ? [deleting, { action, send: () => dryRunRestoredObject(client, item) }] : [deleting];
     }
-    if (step.type === 'update') record(`changing ${step.item.title}`, false, await dryRunUpdate(client, step.item));
-    if (step.type === 'create') {
+    case 'update': {
+      const { kind, object, title } = step.item;
+      const at = { kind, name: object.metadata.name ?? '', namespace };
+      const send = () => dryRunEdit(client, at, (live) => restoreOntoLiveObject(kind, object, live));
+      return [{ action: `changing ${title}`, send, stopsRestore: false }];
+    }
+    case 'create': {
       const { item, replaces } = step;
-      const message =
+      const send = async () =>
         (await dryRunRestoredObject(client, item, added)) ??
         (isClaimCopy ? await dryRunAgainstLimits(client, item) : undefined);
-      record(`creating ${item.title}`, replaces !== undefined || isVolumeClaimItem(item), message);
+      return [
+        { action: `creating ${item.title}`, send, stopsRestore: replaces !== undefined || isVolumeClaimItem(item) },
+      ];
     }
+    // These write nothing, come before anything is stopped, or cost no Pod if they fail.
+    case 'note':
+    case 'keepClaim':
+    case 'missingData':
+    case 'awaitGone':
+    case 'createAround':
+    case 'dropUnused':
+    case 'save':
+    case 'own':
+    case 'finish':
+    case 'forgetVolume':
+    case 'forgetSaved':
+      return [];
   }
-  return refusals;
 }
+
+const podDeletionsOf = (step: RestoreStep, { client, namespace, pods }: RestoreDryRun): Trial[] =>
+  pods
+    .filter((pod) => waitsForPod(step, pod) && !isPodBeingDeleted(pod))
+    .map(({ metadata: { name = '' } }) => ({
+      action: `deleting Pod ${name}`,
+      send: () => dryRunDelete(client, { kind: PODS, name }, namespace),
+    }));
 
 /**
  * Returns the titles of the objects that these steps remove, and whose deletion is refused. A restore cannot try the deletion
@@ -111,7 +194,7 @@ export function requireAdmittedRestore(refusals: readonly AdmissionRefusal[]): v
   if (stops.length === 0) return;
   const named = stops.slice(0, NAMED_MAX).map(describeAdmissionRefusal);
   const more = stops.length > NAMED_MAX ? [`and ${stops.length - NAMED_MAX} more`] : [];
-  const message = `${[...named, ...more].join('; ')}; until that rule is relaxed, a restore changes nothing`;
+  const message = `${[...named, ...more].join('; ')}; until that is corrected, a restore changes nothing`;
   // With 'later' the command would take it for a node that cannot answer, and ask the others.
   throw new Fault('RESTORE_REFUSED', message, 'never');
 }
@@ -166,16 +249,20 @@ const dryRunAgainstLimits = (client: Client, { kind, object }: RestorableObject)
 
 const dryRunDelete = (
   client: Client,
-  { kind, name }: RestoreTargetObject,
+  { kind, name }: { kind: ResourceRef; name: string },
   namespace: string,
 ): Promise<string | undefined> => refusalOf(found(client.delete(kind, name, { namespace, dryRun: true })));
 
-async function dryRunUpdate(client: Client, { kind, object }: RestorableObject): Promise<string | undefined> {
-  const { name = '', namespace = '' } = object.metadata;
-  const live = await found(client.get(kind, name, { namespace }));
-  if (live === undefined) return undefined;
-  const next = restoreOntoLiveObject(kind, object, live);
-  return await refusalOf(client.update(kind, next, { dryRun: true, isRestored: true }), 'Conflict');
+async function dryRunEdit<T extends KubeObject>(
+  client: Client,
+  { kind, name, namespace }: { kind: ResourceRef; name: string; namespace?: string },
+  change: (live: T) => T,
+): Promise<string | undefined> {
+  const update = async (): Promise<unknown> => {
+    const live = await client.get<T>(kind, name, namespace === undefined ? {} : { namespace });
+    return await client.update(kind, change(live), { dryRun: true, isRestored: true });
+  };
+  return await refusalOf(found(retryOnConflict(update)), 'Conflict');
 }
 
 async function refusalOf(

@@ -22,19 +22,11 @@ import {
   restoreOntoLiveObject,
   type RestorableObject,
 } from './namespace.ts';
-import { pauseWorkload, unpauseWorkload } from './paused.ts';
 import type { BackupVolumeContent } from './restore-claims.ts';
 import type { RestoreStep, RestoreTargetObject, RestoreVolumeDataStep } from './restore-steps.ts';
 import { markPreRestoreStateFinished, removePreRestoreStates } from './saved-states.ts';
-import {
-  buildClaimRef,
-  FILLED_BY_RESTORE_ANNOTATION,
-  isReservedByRestore,
-  isUnusedRestoredVolume,
-  originalReclaimPolicyOf,
-  REPLACED_BY_RESTORE_ANNOTATION,
-  restorePlaceholderClaimRef,
-} from './set-aside.ts';
+import { FILLED_BY_RESTORE_ANNOTATION, isReservedByRestore, isUnusedRestoredVolume } from './set-aside.ts';
+import { targetAfterStep, type TargetEditStep, volumeAfterStep } from './step-edits.ts';
 import { waitUntilGone } from './until-gone.ts';
 
 const POLL_MS = 500;
@@ -142,7 +134,7 @@ class Executor {
     if (isResumed)
       await this.#editVolume(to.id, (begun) => {
         if (!isUnusedRestoredVolume(begun, this.#of.namespace)) throw changed(`the volume ${to.id} is in use`);
-        begun.spec = { ...begun.spec, ...volume.spec };
+        return { ...begun, spec: { ...begun.spec, ...volume.spec } };
       });
     else await client.create(PERSISTENT_VOLUMES, volume);
     try {
@@ -207,19 +199,12 @@ class Executor {
       case 'save':
         return await this.#save(step);
       case 'retain':
-        return await this.#editVolume(step.volume, (volume) => {
-          const held = JSON.stringify({ namespace, claim: step.claim, policy: originalReclaimPolicyOf(volume) });
-          volume.metadata.annotations = { ...volume.metadata.annotations, [REPLACED_BY_RESTORE_ANNOTATION]: held };
-          volume.spec!.persistentVolumeReclaimPolicy = 'Retain';
-        });
+      case 'park':
+        return await this.#editVolume(step.volume, (volume) => volumeAfterStep(step, volume, namespace));
       case 'pause':
         return await this.#pause(step);
       case 'disown':
-        return await this.#editTarget(step.target, (object) => {
-          const ownerReferences =
-            object.metadata?.ownerReferences?.filter(({ uid }) => !step.owners.includes(uid)) ?? [];
-          return { ...object, metadata: { ...object.metadata, ownerReferences } };
-        });
+        return await this.#editTarget(step);
       case 'delete':
         return await this.#delete(step);
       case 'stopPods':
@@ -238,13 +223,8 @@ class Executor {
             !isReservedByRestore(volume, 'filling', namespace)
           )
             throw changed(`the volume ${step.volume} was bound to ${claimRef.namespace}/${claimRef.name}`);
-          volume.spec!.claimRef = buildClaimRef(namespace, step.claim);
+          return volumeAfterStep(step, volume, namespace);
         });
-      case 'park':
-        return await this.#editVolume(
-          step.volume,
-          ({ spec }) => (spec!.claimRef = restorePlaceholderClaimRef('saved', namespace, step.claim)),
-        );
       case 'create':
         return await this.#attempt(step.item.title, () => this.#createOrNoteUnclaimed(step.item));
       case 'update':
@@ -253,9 +233,10 @@ class Executor {
         return await this.#attempt(step.item.title, () => this.#own(step.item));
       case 'release':
         // A volume whose claim could not be created stays held, so that nothing deletes it and backups report the claim.
-        return this.#unclaimed.has(step.volume) || (await this.#editVolume(step.volume, giveBack));
+        if (this.#unclaimed.has(step.volume)) return;
+        return await this.#editVolume(step.volume, (volume) => volumeAfterStep(step, volume, namespace));
       case 'resume':
-        return await this.#attempt(step.target.title, () => this.#editTarget(step.target, unpauseWorkload));
+        return await this.#attempt(step.target.title, () => this.#editTarget(step));
       case 'finish':
         // Mark the saved state as finished only if nothing failed. After a failure the same restore is run again, and
         // `--undo` must still return to the state before the first run.
@@ -266,9 +247,10 @@ class Executor {
         return await this.#editVolume(step.volume, (volume) => {
           if (!isReservedByRestore(volume, 'saved', namespace))
             throw changed(`the volume ${step.volume} is in use again`);
-          giveBack(volume);
+          const free = volumeAfterStep({ ...step, type: 'release' }, volume, namespace);
           // With a claimRef uid that matches no claim, the volume becomes Released, as after its claim's deletion.
-          volume.spec!.claimRef = { ...volume.spec!.claimRef, uid: volume.metadata.uid ?? '' };
+          const claimRef = { ...volume.spec!.claimRef, uid: volume.metadata.uid ?? '' };
+          return { ...free, spec: { ...free.spec, claimRef } };
         });
     }
   }
@@ -316,19 +298,13 @@ class Executor {
     });
   }
 
-  async #editTarget(
-    { kind, name, uid }: RestoreTargetObject,
-    change: (object: KubeObject) => KubeObject,
-  ): Promise<KubeObject | undefined> {
-    return await this.#edit(kind, name, (object) => (object.metadata?.uid === uid ? change(object) : object));
+  async #editTarget(step: TargetEditStep): Promise<void> {
+    const { kind, name, uid } = step.target;
+    await this.#edit(kind, name, (object) => (object.metadata?.uid === uid ? targetAfterStep(step, object) : object));
   }
 
-  async #editVolume(name: string, change: (volume: PersistentVolume) => unknown): Promise<void> {
-    const written = await this.#edit<PersistentVolume>(PERSISTENT_VOLUMES, name, (volume) => {
-      const next = structuredClone(volume);
-      change(next);
-      return next;
-    });
+  async #editVolume(name: string, change: (volume: PersistentVolume) => PersistentVolume): Promise<void> {
+    const written = await this.#edit(PERSISTENT_VOLUMES, name, change);
     if (written === undefined) throw changed(`the volume ${name} was deleted`);
   }
 
@@ -354,7 +330,7 @@ class Executor {
     const { target } = step;
     const { client, namespace, say } = this.#of;
     say(`stops ${target.title}`);
-    await this.#editTarget(target, (object) => pauseWorkload(target.kind, object));
+    await this.#editTarget(step);
     if (target.kind.resource !== 'statefulsets') return;
     await waitUntilGone(this.#of, { step, failure: `${target.title} has not stopped` }, async () => {
       const set = await found(client.get(target.kind, target.name, { namespace }));
@@ -478,10 +454,4 @@ const changed = (what: string): Fault => new Fault('RESTORE_CHANGED', `${what} a
 function owned(object: KubeObject, owners: OwnerReference[]): KubeObject {
   const { ownerReferences: _before, ...metadata } = object.metadata ?? {};
   return { ...object, metadata: { ...metadata, ...(owners.length > 0 && { ownerReferences: owners }) } };
-}
-
-function giveBack(volume: PersistentVolume): void {
-  volume.spec!.persistentVolumeReclaimPolicy = originalReclaimPolicyOf(volume);
-  for (const name of [REPLACED_BY_RESTORE_ANNOTATION, FILLED_BY_RESTORE_ANNOTATION])
-    delete volume.metadata.annotations?.[name];
 }

@@ -8,6 +8,7 @@ import { volumeIdentityOf } from '#src/api/local-path.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual, isConditionTrue } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume, StorageClass } from '#src/api/objects/storage.ts';
 import { NAMESPACES, NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES } from '#src/api/resources.ts';
@@ -20,13 +21,13 @@ import {
   isVolumeClaimItem,
   restorableObjectsOf,
   ownerIdentityKey,
+  isPodItem,
   restorableKinds,
   restoreOntoLiveObject,
   type RestorableObject,
   type ObjectWithKind,
 } from './namespace.ts';
 import {
-  type AdmissionRefusal,
   describeAdmissionRefusal,
   describeUntriedSteps,
   dryRunRestoreSteps,
@@ -40,6 +41,7 @@ import {
   resolveOwnerReference,
   withRestoreValidation,
 } from './restore-executor.ts';
+import { describeChangedPolicies, findStoppedWebhooks } from './affected-rules.ts';
 import { createPatientClient, untilAnswered } from './patience.ts';
 import { withRestoreLease } from './restore-lease.ts';
 import { type ClaimCopy, planClaimCopySteps } from './restore-one-claim.ts';
@@ -267,7 +269,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
 
   const steps = await planSteps(client);
   const preview = buildRestorePreview(steps);
-  preview.notes.push(...(await admit(steps, options, undo)).map(describeAdmissionRefusal));
+  preview.notes.push(...(await admit(steps, options, undo)));
   if (options.isQuiet !== true) preview.notes.push(...describeUntriedSteps(steps, to));
   const about = { cluster, takenAt: new Date(takenAtMs).toISOString(), from: backup.name, to };
   return {
@@ -305,20 +307,25 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
   };
 }
 
-/** Tries the steps and what they set off. Returns the refusals that the restore can do without. Faults: RESTORE_REFUSED. */
-async function admit(steps: readonly RestoreStep[], options: RestoreOptions, undo?: Undo): Promise<AdmissionRefusal[]> {
+/** Tries the steps and what they set off. Returns notes on what it can do without, or cannot try. Faults: RESTORE_REFUSED. */
+async function admit(steps: readonly RestoreStep[], options: RestoreOptions, undo?: Undo): Promise<string[]> {
   const { client, controllerClient = client, wholeCopies, to: namespace } = options;
   const isUndo = undo !== undefined;
   const isClaimCopy = options.claim !== undefined;
   const isInPlace = steps.some(({ type }) => type === 'save');
   const live = isInPlace ? await objectsIn(client, namespace) : [];
   const undoable = isUndo ? [] : restorableObjectsOf(live, namespace);
-  const refusals = await dryRunRestoreSteps(steps, { client, namespace, undoable, isClaimCopy });
+  const pods = live.filter(isPodItem).map(({ object }) => object as Pod);
+  const refusals = await dryRunRestoreSteps(steps, { client, namespace, pods, undoable, isClaimCopy });
   if (isInPlace)
-    refusals.push(...(await dryRunWorkloadPods(steps, { client: controllerClient, namespace, live, isUndo })));
+    refusals.push(
+      ...(await dryRunWorkloadPods(steps, { client: controllerClient, namespace, live, isUndo })),
+      ...(await findStoppedWebhooks(steps, { client, namespace, live })),
+    );
   requireAdmittedRestore(refusals);
   await requireAnsweringMachines(steps, { client, namespace, wholeCopies });
-  return refusals;
+  const untried = isInPlace ? await describeChangedPolicies(steps, { client, namespace, live }) : [];
+  return [...refusals.map(describeAdmissionRefusal), ...untried];
 }
 
 /**

@@ -10,10 +10,17 @@ import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
+import { describeMissingPodSource } from '#src/api/pod-sources.ts';
 import { PODS } from '#src/api/resources.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Client } from '#src/client/client.ts';
-import { isPodItem, type ObjectWithKind, type RestorableObject, restorableObjectsOf } from './namespace.ts';
+import {
+  formatStoredObjectTitle,
+  isPodItem,
+  type ObjectWithKind,
+  type RestorableObject,
+  restorableObjectsOf,
+} from './namespace.ts';
 import { isUnansweredRequest } from './patience.ts';
 import {
   findExceededQuota,
@@ -30,6 +37,7 @@ import {
   deletesPodsToUpdate,
   isActiveCronJobItem,
   isWorkloadItem,
+  stoppedTitlesOf,
   wantedPodCount,
 } from './workloads.ts';
 
@@ -71,8 +79,10 @@ export async function dryRunWorkloadPods(
   const refusals = await findRefusedWorkloads(outcome, run);
   if (isUndo || outcome.stopped.size === 0 || refusals.some(({ stopsRestore }) => stopsRestore)) return refusals;
   const undone = await findRefusedWorkloads({ objects: today, stopped: outcome.stopped, added: new Set() }, run);
-  for (const one of undone)
-    if (one.stopsRestore) refusals.push({ ...one, action: `${one.action} after an undo of this restore` });
+  // An object that is missing today may be the very reason for the restore.
+  for (const { action, message, stopsRestore, lacksObject } of undone)
+    if (stopsRestore)
+      refusals.push({ action: `${action} after an undo of this restore`, message, stopsRestore: lacksObject !== true });
   return refusals;
 }
 
@@ -89,10 +99,8 @@ const templateOf = (one: RestorableObject | undefined): unknown =>
 
 function outcomeOf(steps: readonly RestoreStep[], today: readonly RestorableObject[]): Outcome {
   const objects = new Map(today.map((item) => [item.title, item]));
-  const stopped = new Set<string>();
+  const stopped = new Set(steps.flatMap(stoppedTitlesOf));
   for (const step of steps) {
-    if (step.type === 'stopPods') for (const title of step.stops) stopped.add(title);
-    if (step.type === 'pause' || step.type === 'delete') stopped.add(step.target.title);
     if (step.type === 'delete') objects.delete(step.target.title);
     if (step.type !== 'create' && step.type !== 'update') continue;
     const { item } = step;
@@ -103,7 +111,41 @@ function outcomeOf(steps: readonly RestoreStep[], today: readonly RestorableObje
   return { objects: [...objects.values()], stopped, added: new Set(steps.flatMap(addedTitleOf)) };
 }
 
-async function findRefusedWorkloads(outcome: Outcome, run: WorkloadDryRun): Promise<AdmissionRefusal[]> {
+type WorkloadRefusal = AdmissionRefusal & { lacksObject?: true };
+
+async function findRefusedWorkloads(outcome: Outcome, run: WorkloadDryRun): Promise<WorkloadRefusal[]> {
+  const lacking = findLackingWorkloads(outcome, run);
+  const isNamed = ({ action }: AdmissionRefusal): boolean => lacking.some((one) => one.action === action);
+  return [...lacking, ...(await findUnadmittedWorkloads(outcome, run)).filter((one) => !isNamed(one))];
+}
+
+/** Finds the running Pods whose successors would lack a ServiceAccount, a Secret or a ConfigMap. A dry run sees today's. */
+function findLackingWorkloads({ objects, stopped }: Outcome, { live, namespace }: WorkloadDryRun): WorkloadRefusal[] {
+  const there = new Map(live.map((one) => [formatStoredObjectTitle(one), one.object]));
+  for (const { title } of restorableObjectsOf(live, namespace)) there.delete(title);
+  for (const { title, object } of objects) there.set(title, object);
+  const pods = activePodsByWorkload(live);
+  return objects.flatMap((item) => {
+    const present = pods.get(item.title) ?? [];
+    const isRunning = present.some(({ status }) => status?.phase === 'Running');
+    if (!stopped.has(item.title) || !isRunning || wantedPodCount(item, present.length) === 0) return [];
+    const pod = isPodItem(item) ? (item.object as Pod) : buildWorkloadPod(item);
+    const account = pod.spec?.serviceAccountName || 'default';
+    // The plan has a line for each claim.
+    const missing =
+      account === 'default' || there.has(`ServiceAccount ${account}`)
+        ? describeMissingPodSource(pod, (kind, name) =>
+            kind === 'PersistentVolumeClaim' ? {} : there.get(`${kind} ${name}`),
+          )
+        : `there is no ServiceAccount/${account}`;
+    const action = `${FIXED_TEXTS.restoreWorkloadPods} ${item.title}`;
+    return missing === undefined
+      ? []
+      : { action, message: `in the restored state ${missing}`, stopsRestore: true, lacksObject: true };
+  });
+}
+
+async function findUnadmittedWorkloads(outcome: Outcome, run: WorkloadDryRun): Promise<AdmissionRefusal[]> {
   const limits = podLimitsIn(outcome.objects);
   const { workloads, cronJobs, otherPods } = await tryWorkloads(outcome, run);
   const each = (pods: readonly Pod[]): PodDemand[] => pods.map((pod) => ({ pod, count: 1 }));

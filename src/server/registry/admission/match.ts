@@ -90,7 +90,7 @@ function has(list: readonly string[] | undefined, value: string): boolean {
 export function matchesAdmissionRule(
   rule: RuleWithOperations,
   kind: ApiKind,
-  { operation, subresource }: AdmissionAttributes,
+  { operation, subresource }: Pick<AdmissionAttributes, 'operation' | 'subresource'>,
 ): boolean {
   const scope = rule.scope ?? '*';
   if (scope === 'Namespaced' && !kind.namespaced) return false;
