@@ -294,20 +294,26 @@ for (const [kind, use] of Object.entries({
   ServiceAccount: 'serviceAccountName: app',
   Secret: 'initContainers: [{ name: i, image: app, envFrom: [{ secretRef: { name: app } }] }]',
 }))
-  test(`a backup that lacks a running Pod's ${kind} stops nothing, and one that has it brings it back`, async (t) => {
+  test(`a backup that lacks a running Pod's ${kind} is restored only once that Pod is stopped`, async (t) => {
     const text = `{ apiVersion: v1, kind: ${kind}, metadata: { name: app } }`;
     const { world, saved } = await backedUp(text, workloadText('Deployment', 'db', podSpecText(['data'], use)));
     t.is(await obstaclesOf(world, saved), '');
     await world.delete(kind, 'app');
     t.regex((await plan(world, saved)).plan.notes.join(), /after an undo of this restore/);
     const lacking = await world.backUp();
-    const message = new RegExp(`Deployment db: .*there is no ${kind}/app`);
+    const message = new RegExp(`Deployment db: .*there is no ${kind}/app .*scale Deployment db to 0`);
     t.regex(await obstaclesOf(world, lacking), message);
     await world.apply(text);
     await t.throwsAsync(plan(world, lacking), { message });
     await t.notThrowsAsync(plan(world, lacking, { keepsNew: true }));
-    await world.patch('Deployment', 'db', { spec: { replicas: 2 } });
-    await t.throwsAsync(plan(world, lacking), { message });
+    await world.patch('Deployment', 'db', { spec: { replicas: 0 } });
+    await world.write('sunday');
+    await world.plane.pass(5000);
+    t.deepEqual(await run(world, await plan(world, lacking)), []);
+    await world.apply(text);
+    await world.plane.pass(70_000);
+    t.is(await contentOf(world), 'data friday');
+    t.like(await world.list('Pod'), [{ status: { phase: 'Running' } }]);
   });
 
 test('the plan says that a policy was not tried with the parameter that it restores', async (t) => {

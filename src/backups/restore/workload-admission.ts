@@ -139,9 +139,17 @@ function findLackingWorkloads({ objects, stopped }: Outcome, { live, namespace }
           )
         : `there is no ServiceAccount/${account}`;
     const action = `${FIXED_TEXTS.restoreWorkloadPods} ${item.title}`;
+    // A backup cannot be corrected, but a workload without Pods stops no restore.
+    const stop =
+      (item.object as Deployment).spec?.replicas === undefined ? `delete ${item.title}` : `scale ${item.title} to 0`;
     return missing === undefined
       ? []
-      : { action, message: `in the restored state ${missing}`, stopsRestore: true, lacksObject: true };
+      : {
+          action,
+          message: `in the restored state ${missing} (to get the data back, ${stop}, restore, and then add what is missing)`,
+          stopsRestore: true,
+          lacksObject: true,
+        };
   });
 }
 
