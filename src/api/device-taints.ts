@@ -7,7 +7,7 @@ export interface DeviceName {
   readonly device: string;
 }
 
-/** An empty selector matches all devices, and a missing one none. */
+/** An empty selector matches all devices, and a missing one none. With `all`, validation leaves it no other field. */
 export function ruleSelectsDevice({ spec: { deviceSelector } }: DeviceTaintRule, name: DeviceName): boolean {
   if (deviceSelector === undefined) return false;
   const { driver = name.driver, pool = name.pool, device = name.device } = deviceSelector;

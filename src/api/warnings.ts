@@ -6,7 +6,7 @@ import type { ApiKind } from './kind.ts';
 import { dns1123LabelErrors } from './names.ts';
 import type { KubeObject } from './object.ts';
 import type { Container } from './objects/container.ts';
-import type { DeviceClass, ResourceSlice } from './objects/devices.ts';
+import type { DeviceClass, DeviceTaintRule, ResourceSlice } from './objects/devices.ts';
 import type { PodSpec, PodTemplateSpec } from './objects/pod.ts';
 import type { Service } from './objects/service.ts';
 import { parseQuantity } from './quantity.ts';
@@ -94,8 +94,13 @@ const WARNING_CHECKS: Record<string, WarningCheck> = {
     if (spec?.extendedResourceName !== undefined)
       warn('spec.extendedResourceName: has no effect in this cluster; Pods get these devices only through claims');
   },
+  'resource.k8s.io/v1 DeviceTaintRule': ({ spec }: DeviceTaintRule, warn) => {
+    if (spec?.deviceSelector !== undefined && Object.keys(spec.deviceSelector).length === 0)
+      warn('spec.deviceSelector: an empty selector taints all devices of all drivers; if that is meant, set all: true');
+  },
   'resource.k8s.io/v1 ResourceSlice': ({ spec }: ResourceSlice, warn) => {
-    for (const [index, { allowMultipleAllocations, bindingConditions = [] }] of (spec?.devices ?? []).entries()) {
+    for (const [index, device] of (spec?.devices ?? []).entries()) {
+      const { allowMultipleAllocations, bindingConditions = [], attributes = {} } = device;
       const field = `spec.devices[${index}]`;
       if (allowMultipleAllocations === true)
         warn(
@@ -103,6 +108,11 @@ const WARNING_CHECKS: Record<string, WarningCheck> = {
         );
       if (bindingConditions.length > 0)
         warn(`${field}.bindingConditions: this cluster does not allocate such a device`);
+      for (const [name, { ints, bools, strings, versions }] of Object.entries(attributes))
+        if ((ints ?? bools ?? strings ?? versions) !== undefined)
+          warn(
+            `${field}.attributes[${name}]: in this cluster, constraints compare a list as a whole, not by its items`,
+          );
     }
   },
   'storage.k8s.io/v1 CSIDriver': ({ spec = {} }: { spec?: Record<string, unknown> }, warn) => {

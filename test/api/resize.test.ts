@@ -124,10 +124,11 @@ test("a Pod resize beyond the node's allocatable resources is rejected with 403"
   });
 });
 
-test("a resize of a Pod's own resources is refused, and its containers can still be resized", async (t) => {
+test("a resize of a Pod's own resources or of a volume in memory is refused, and its containers can still be resized", async (t) => {
   const f = await serverFixture();
   const spec = {
     resources: { limits: { memory: '400Mi' } },
+    volumes: [{ name: 'v', emptyDir: { medium: 'Memory', sizeLimit: '1Mi' } }],
     containers: [{ name: 'c', image: 'i', resources: BURSTABLE }],
   };
   const body = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p' }, spec };
@@ -139,5 +140,7 @@ test("a resize of a Pod's own resources is refused, and its containers can still
     t.is(status, 422);
     t.regex(JSON.stringify(json), /spec.resources: Forbidden: a Pod's own resources cannot be resized in place/);
   }
+  const { json } = await resize({ spec: { volumes: [{ name: 'v', emptyDir: { sizeLimit: '2Mi' } }] } });
+  t.regex(JSON.stringify(json), /spec.volumes\[0].emptyDir: Forbidden: a volume cannot be resized in place/);
   t.is((await resize(container({ limits: { memory: '200Mi' } }))).status, 200);
 });

@@ -9,6 +9,19 @@ const template = (spec: Json): Json => ({ spec: { template: { spec } } });
 
 const rows: [string, string, Json, string[]][] = [
   ['v1', 'Pod', { spec: pod({}) }, []],
+  ['resource.k8s.io/v1', 'DeviceTaintRule', { spec: { deviceSelector: { all: true } } }, []],
+  [
+    'resource.k8s.io/v1',
+    'DeviceTaintRule',
+    { spec: { deviceSelector: {} } },
+    ['spec.deviceSelector: an empty selector taints all devices of all drivers; if that is meant, set all: true'],
+  ],
+  [
+    'resource.k8s.io/v1',
+    'ResourceSlice',
+    { spec: { devices: [{ name: 'd', attributes: { numa: { ints: [0, 1] }, index: { int: 1 } } }] } },
+    ['spec.devices[0].attributes[numa]: in this cluster, constraints compare a list as a whole, not by its items'],
+  ],
   [
     'storage.k8s.io/v1',
     'CSIDriver',

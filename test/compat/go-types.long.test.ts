@@ -6,7 +6,7 @@ import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import { needs } from '#test/support/needs.ts';
 import { onPath } from '#test/support/on-path.ts';
 import { askFeatureGates, readRecordedFeatureGates } from './feature-gates/ask.ts';
-import { askGoTypes, decodeWithGoTypes } from './go-types/ask.ts';
+import { askGoTypes, decodeWithGoTypes, KUBERNETES_GO_ENV } from './go-types/ask.ts';
 import { readRecordedGoTypes, withoutDescriptions } from './go-types/go-types.ts';
 
 const withGo = needs('Go', onPath('go') !== undefined, { serial: true });
@@ -22,14 +22,14 @@ withGo('the recording equals the Go types, which read our protobuf of every fill
 
 withGo('client-go writes and reads every built-in kind through the API server', async (t) => {
   t.timeout(1_200_000);
-  const env = { ...process.env, GOMAXPROCS: '', GOGC: '', GOMEMLIMIT: '' };
   const { stdout } = await promisify(execFile)(process.execPath, [`${import.meta.dirname}/clients/round-trip.ts`], {
-    env,
+    env: KUBERNETES_GO_ENV,
   });
   t.regex(stdout, /^equal certificates\.k8s\.io\/v1 ClusterTrustBundle as .*protobuf$/m);
 });
 
 withGo("the recorded feature gates are those of Kubernetes' own registry", async (t) => {
   t.timeout(1_200_000);
-  t.deepEqual(readRecordedFeatureGates(), await askFeatureGates(KUBERNETES_VERSION));
+  const recorded = readRecordedFeatureGates();
+  t.deepEqual(recorded, await askFeatureGates(recorded.version));
 });

@@ -7,6 +7,7 @@ import { KUBERNETES_MINOR_VERSION } from '#src/base/kubernetes-version.ts';
 import { canMakeFullLab, createLab, FULL_LAB, type Lab, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { onPath } from '#test/support/on-path.ts';
+import { KUBERNETES_GO_ENV } from './go-types/ask.ts';
 import { transcripts } from './kubectl.ts';
 
 const test = needs(`Go, ${FULL_LAB}`, onPath('go') !== undefined && canMakeFullLab(), { serial: true });
@@ -15,10 +16,8 @@ const test = needs(`Go, ${FULL_LAB}`, onPath('go') !== undefined && canMakeFullL
 async function build(t: ExecutionContext, folder: string, name: string): Promise<string> {
   t.timeout(3_600_000);
   const path = join(PROJECT, '.cache', folder, name);
-  // With the test runner's settings, Go would compile on only one core.
-  const env = { ...process.env, GOMAXPROCS: '', GOGC: '', GOMEMLIMIT: '' };
   const go = (...args: string[]) =>
-    promisify(execFile)('go', args, { cwd: join(import.meta.dirname, 'clients', folder), env });
+    promisify(execFile)('go', args, { cwd: join(import.meta.dirname, 'clients', folder), env: KUBERNETES_GO_ENV });
   t.regex((await go('list', '-m', 'k8s.io/kubectl')).stdout, new RegExp(` v0\\.${KUBERNETES_MINOR_VERSION}\\.`));
   // Without a version of its own, `kubectl version` cannot compare it with the server's.
   const version = `-X k8s.io/component-base/version.gitVersion=v1.${KUBERNETES_MINOR_VERSION}.0`;

@@ -1,5 +1,6 @@
 /** Three real nodes go from 0.5.0, which serves Kubernetes 1.36, to this release, one at a time. */
 import { join } from 'node:path';
+import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import { REVISION_ANNOTATION } from '#src/server/registry/shipped-definitions.ts';
 import { hasCommit, unpackRelease } from '#test/support/earlier-release.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, MAIN, type Output } from '#test/support/lab.ts';
@@ -64,8 +65,10 @@ needs(`${FULL_LAB}, and the commit ${EARLIER}`, canMakeFullLab() && hasCommit(EA
       await on(name, 'down', '--keep');
       programs[name] = MAIN;
       await on(name, 'up');
-      await eventually(`${name} reports 1.37`, 30_000, async () =>
-        (await read('a', `get node ${name} -o jsonpath={.status.nodeInfo.kubeletVersion}`)).startsWith('v1.37.'),
+      await eventually(`${name} reports ${KUBERNETES_VERSION}`, 30_000, async () =>
+        (await read('a', `get node ${name} -o jsonpath={.status.nodeInfo.kubeletVersion}`)).startsWith(
+          `v${KUBERNETES_VERSION}.`,
+        ),
       );
     }
 

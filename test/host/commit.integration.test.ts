@@ -20,7 +20,7 @@ test('the version contains the release and the commit, and the Kubernetes gitVer
   t.is(formatKontikiVersion(COMMIT), `${KONTIKI_VERSION}+abc1234`);
   t.is(formatKontikiVersion(), KONTIKI_VERSION);
   const { gitVersion, gitCommit } = versionInfo(COMMIT);
-  t.is(gitVersion, `v1.37.0+kontiki.${KONTIKI_VERSION}.abc1234`);
+  t.is(gitVersion, `v1.38.0+kontiki.${KONTIKI_VERSION}.abc1234`);
   t.is(gitCommit, COMMIT);
   t.is(versionInfo(COMMIT, 'arm64').platform, 'linux/arm64');
   for (const text of [gitVersion.slice(1), versionInfo().gitVersion.slice(1), formatKontikiVersion(COMMIT)])

@@ -1,7 +1,7 @@
 /**
  * Lists the kinds and fields that we lack for a version of Kubernetes, by its Go types. Needs Go and its module proxy.
  *
- *   node test/scripts/kubernetes-types.ts [1.38] [--write]
+ *   node test/scripts/kubernetes-types.ts [1.39] [--write]
  *
  * `--write` adds them to the type tables, and records the Go types and the feature gates for the tests. Exits with 1 if anything is listed.
  * docs/developers/following-kubernetes.md has the other steps.
@@ -33,6 +33,11 @@ console.log(`${differences.length} differences from the Go types of Kubernetes $
 if (values.write) {
   for (const file of writeTypeTables(differences)) console.log(`add ${file} to GROUPS in src/api/facts/facts.ts`);
   recordGoTypes(types);
-  recordFeatureGates(await askFeatureGates(version));
+  const gates = await askFeatureGates(version).catch((error: unknown) =>
+    fail(
+      `recorded the types, but failed to build the feature gates of Kubernetes ${version}: ${errorMessageOf(error)}`,
+    ),
+  );
+  recordFeatureGates(gates);
 }
 process.exitCode = differences.length > 0 ? 1 : 0;

@@ -114,6 +114,7 @@ const RENAMED: Record<string, string> = {
   'io.k8s.api.events.v1.Event': 'EventsV1Event',
   'io.k8s.api.events.v1.EventSeries': 'EventsV1EventSeries',
   'io.k8s.api.core.v1.EndpointPort': 'EndpointsPort',
+  'io.k8s.api.authorization.v1.Condition': 'AuthorizationCondition',
 };
 
 const LEAVES: Record<string, string> = {

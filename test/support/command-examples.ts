@@ -629,6 +629,6 @@ default/data-db-0   64 MiB   n1           n2, n1   any node may be lost`,
     about: 'Include it in a bug report.',
     text: `
 $ kontiki version
-kontiki 0.7.0+1f0c2aa, serves Kubernetes v1.37.0+kontiki.0.7.0.1f0c2aa, command versions 1 to 3, node 26.15.1`,
+kontiki 0.7.0+1f0c2aa, serves Kubernetes v1.38.0+kontiki.0.7.0.1f0c2aa, command versions 1 to 3, node 26.15.1`,
   },
 };

@@ -100,7 +100,7 @@ function countersOf(slices: readonly ResourceSlice[]): Map<string, number> {
 
 function consumptionOf({ consumesCounters = [] }: Device): PooledDevice['consumes'] {
   return consumesCounters.flatMap(({ counterSet, counters = {} }) =>
-    Object.entries(counters).map(([name, { value }]): [string, number] => [
+    Object.entries(counters).map(([name, { value = '0' }]): [string, number] => [
       `${counterSet}/${name}`,
       quantityWholeValue(parseQuantity(value)),
     ]),

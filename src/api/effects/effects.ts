@@ -53,6 +53,7 @@ const container: FieldSupportByType[string] = {
   terminationMessagePolicy: supportedField(),
   imagePullPolicy: supportedField(),
   securityContext: supportedField(),
+  hostCgroupNamespace: REJECTED_ALPHA_FIELD,
   ...fieldsWithSameSupport('stdin stdinOnce tty', supportedField()),
 };
 

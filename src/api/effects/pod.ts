@@ -32,8 +32,8 @@ export const fieldsWithSameSupport = (
 ): Record<string, RuntimeFieldSupport> => Object.fromEntries(names.split(' ').map((name) => [name, effect]));
 
 /** For the fields in ../versions/disabled-fields.ts, which no stored Pod has. */
-export const DROPPED_ALPHA_FIELD = ignoredField('alpha; dropped with a warning');
-export const REJECTED_ALPHA_FIELD = rejectedField('alpha; the API server rejects it');
+export const DROPPED_ALPHA_FIELD = ignoredField('not enabled; dropped with a warning');
+export const REJECTED_ALPHA_FIELD = rejectedField('not enabled; the API server rejects it');
 
 const SEEN = supportedField('processes of the host see each other in any case');
 const NAMED = supportedField('the name is in `$HOSTNAME`');
@@ -94,6 +94,7 @@ export const podFieldSupport: FieldSupportByType = {
       'with the policy `gang` in its PodGroup, no Pod is placed until `minCount` Pods can be',
     ),
     evictionResponders: DROPPED_ALPHA_FIELD,
+    podNetwork: rejectedField('not enabled; the API server rejects it', 'Default'),
   },
   HostAlias: fieldsWithSameSupport('ip hostnames', supportedField()),
   LocalObjectReference: fieldsWithSameSupport('name', supportedField()),
@@ -181,6 +182,7 @@ export const securityFieldSupport: FieldSupportByType = {
   },
   SecurityContext: {
     ...shared,
+    cgroupOptions: REJECTED_ALPHA_FIELD,
     allowPrivilegeEscalation: supportedField(),
     ...fieldsWithSameSupport(
       'capabilities privileged',
@@ -198,10 +200,11 @@ export const securityFieldSupport: FieldSupportByType = {
   Capabilities: fieldsWithSameSupport('add drop', supportedField()),
   SELinuxOptions: fieldsWithSameSupport('user role type level', supportedField()),
   Sysctl: fieldsWithSameSupport('name value', supportedField()),
-  SeccompProfile: fieldsWithSameSupport('type localhostProfile', supportedField()),
+  SeccompProfile: { ...fieldsWithSameSupport('type localhostProfile', supportedField()), oci: REJECTED_ALPHA_FIELD },
   AppArmorProfile: fieldsWithSameSupport('type localhostProfile', supportedField()),
 };
 
+const FILE_USER = supportedField("on a node that is root; elsewhere the files belong to the node's user");
 const NOT_HERE = 'this kind of volume is not supported here';
 
 /** The support status of the fields of volumes and their sources. */
@@ -273,26 +276,26 @@ export const volumeFieldSupport: FieldSupportByType = {
   PersistentVolumeClaimVolumeSource: fieldsWithSameSupport('claimName readOnly', supportedField()),
   ConfigMapVolumeSource: {
     ...fieldsWithSameSupport('name items defaultMode optional', supportedField()),
-    defaultUser: DROPPED_ALPHA_FIELD,
+    defaultUser: FILE_USER,
   },
   SecretVolumeSource: {
     ...fieldsWithSameSupport('secretName items defaultMode optional', supportedField()),
-    defaultUser: DROPPED_ALPHA_FIELD,
+    defaultUser: FILE_USER,
   },
-  KeyToPath: { ...fieldsWithSameSupport('key path mode', supportedField()), user: DROPPED_ALPHA_FIELD },
+  KeyToPath: { ...fieldsWithSameSupport('key path mode', supportedField()), user: FILE_USER },
   DownwardAPIVolumeSource: {
     ...fieldsWithSameSupport('items defaultMode', supportedField()),
-    defaultUser: DROPPED_ALPHA_FIELD,
+    defaultUser: FILE_USER,
   },
   DownwardAPIVolumeFile: {
     ...fieldsWithSameSupport('path fieldRef resourceFieldRef mode', supportedField()),
-    user: DROPPED_ALPHA_FIELD,
+    user: FILE_USER,
   },
   ObjectFieldSelector: fieldsWithSameSupport('apiVersion fieldPath', supportedField()),
   ResourceFieldSelector: fieldsWithSameSupport('containerName resource divisor', supportedField()),
   ProjectedVolumeSource: {
     ...fieldsWithSameSupport('sources defaultMode', supportedField()),
-    defaultUser: DROPPED_ALPHA_FIELD,
+    defaultUser: FILE_USER,
   },
   VolumeProjection: {
     ...fieldsWithSameSupport('configMap secret downwardAPI serviceAccountToken clusterTrustBundle', supportedField()),
@@ -300,14 +303,14 @@ export const volumeFieldSupport: FieldSupportByType = {
   },
   ClusterTrustBundleProjection: {
     ...fieldsWithSameSupport('name signerName labelSelector optional path', supportedField()),
-    user: DROPPED_ALPHA_FIELD,
+    user: FILE_USER,
   },
   ConfigMapProjection: fieldsWithSameSupport('name items optional', supportedField()),
   SecretProjection: fieldsWithSameSupport('name items optional', supportedField()),
   DownwardAPIProjection: fieldsWithSameSupport('items', supportedField()),
   ServiceAccountTokenProjection: {
     ...fieldsWithSameSupport('audience expirationSeconds path', supportedField()),
-    user: DROPPED_ALPHA_FIELD,
+    user: FILE_USER,
   },
 };
 

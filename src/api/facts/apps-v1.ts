@@ -20,7 +20,7 @@ StatefulSetList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]Statef
 Deployment +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:DeploymentSpec#2?& status:DeploymentStatus#3?&
 DeploymentSpec replicas:int32#1?* selector:meta-v1.LabelSelector#2 template:core-v1.PodTemplateSpec#3&
   strategy:DeploymentStrategy#4?&^retainKeys minReadySeconds:int32#5? revisionHistoryLimit:int32#6?* paused:boolean#7?
-  progressDeadlineSeconds:int32#9?*
+  progressDeadlineSeconds:int32#9?* scheduling:DeploymentSchedulingConfiguration#10?
 DeploymentStrategy type:string#1?|Recreate|RollingUpdate rollingUpdate:RollingUpdateDeployment#2?
 RollingUpdateDeployment maxUnavailable:IntOrString#1?* maxSurge:IntOrString#2?*
 DeploymentStatus observedGeneration:int64#1? replicas:int32#2? updatedReplicas:int32#3? readyReplicas:int32#7?
@@ -50,4 +50,8 @@ ReplicaSetCondition type:string#1 status:string#2|True|False|Unknown lastTransit
   message:string#5?
 ControllerRevision +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& data:RawExtension#2~& revision:int64#3
 ControllerRevisionList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]ControllerRevision#2
+DeploymentSchedulingConfiguration schedulingPolicy:scheduling-v1.WorkloadPodGroupSchedulingPolicy#1?
+  schedulingConstraints:scheduling-v1.WorkloadPodGroupSchedulingConstraints#2?
+  disruptionMode:scheduling-v1.WorkloadPodGroupDisruptionMode#3?
+  resourceClaims:[]scheduling-v1.WorkloadPodGroupResourceClaim#4?@map(name)^merge:name
 `;

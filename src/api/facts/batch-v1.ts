@@ -8,7 +8,7 @@ PodFailurePolicyOnPodConditionsPattern
   status:string#2~|True|False|Unknown
 PodFailurePolicyRule action:string#1|FailJob|FailIndex|Ignore|Count
   onExitCodes:PodFailurePolicyOnExitCodesRequirement#2?
-  onPodConditions:[]PodFailurePolicyOnPodConditionsPattern#3?@atomic
+  onPodConditions:[]PodFailurePolicyOnPodConditionsPattern#3?@atomic name:string#4?*
 PodFailurePolicy rules:[]PodFailurePolicyRule#1@atomic
 SuccessPolicy rules:[]SuccessPolicyRule#1@atomic
 SuccessPolicyRule succeededIndexes:string#1?* succeededCount:int32#2?*
@@ -32,8 +32,8 @@ CronJobSpec schedule:string#1 timeZone:string#8?* startingDeadlineSeconds:int64#
   concurrencyPolicy:string#3?|Allow|Forbid|Replace suspend:boolean#4?* jobTemplate:JobTemplateSpec#5&
   successfulJobsHistoryLimit:int32#6?* failedJobsHistoryLimit:int32#7?*
 CronJobStatus active:[]core-v1.ObjectReference#1?@atomic lastScheduleTime:Time#4?* lastSuccessfulTime:Time#5?*
-JobSchedulingConfiguration schedulingPolicy:scheduling-v1alpha3.WorkloadPodGroupSchedulingPolicy#1?
-  schedulingConstraints:scheduling-v1alpha3.WorkloadPodGroupSchedulingConstraints#2?
-  disruptionMode:scheduling-v1alpha3.WorkloadPodGroupDisruptionMode#3?
-  resourceClaims:[]scheduling-v1alpha3.WorkloadPodGroupResourceClaim#4?@map(name)^merge:name
+JobSchedulingConfiguration schedulingPolicy:scheduling-v1.WorkloadPodGroupSchedulingPolicy#1?
+  schedulingConstraints:scheduling-v1.WorkloadPodGroupSchedulingConstraints#2?
+  disruptionMode:scheduling-v1.WorkloadPodGroupDisruptionMode#3?
+  resourceClaims:[]scheduling-v1.WorkloadPodGroupResourceClaim#4?@map(name)^merge:name
 `;

@@ -170,7 +170,8 @@ Container name:string#1 image:string#2? command:[]string#3?@atomic args:[]string
   volumeDevices:[]VolumeDevice#21?@map(devicePath)^merge:devicePath livenessProbe:Probe#10? readinessProbe:Probe#11?
   startupProbe:Probe#22? lifecycle:Lifecycle#12? terminationMessagePath:string#13?
   terminationMessagePolicy:string#20?|File|FallbackToLogsOnError imagePullPolicy:string#14?|Always|Never|IfNotPresent
-  securityContext:SecurityContext#15? stdin:boolean#16? stdinOnce:boolean#17? tty:boolean#18?
+  securityContext:SecurityContext#15? hostCgroupNamespace:boolean#26?* stdin:boolean#16? stdinOnce:boolean#17?
+  tty:boolean#18?
 ProbeHandler exec:ExecAction#1? httpGet:HTTPGetAction#2? tcpSocket:TCPSocketAction#3? grpc:GRPCAction#4?
 LifecycleHandler exec:ExecAction#1? httpGet:HTTPGetAction#2? tcpSocket:TCPSocketAction#3? sleep:SleepAction#4?
 Lifecycle postStart:LifecycleHandler#1? preStop:LifecycleHandler#2?
@@ -236,7 +237,7 @@ PodSpec volumes:[]Volume#1?@map(name)^merge,retainKeys:name initContainers:[]Con
   schedulingGates:[]PodSchedulingGate#38?@map(name)^merge:name
   resourceClaims:[]PodResourceClaim#39?@map(name)^merge,retainKeys:name resources:ResourceRequirements#40?
   hostnameOverride:string#41?* schedulingGroup:PodSchedulingGroup#43?
-  evictionResponders:[]EvictionResponder#44?@map(name)^merge:name
+  evictionResponders:[]EvictionResponder#44?@map(name)^merge:name podNetwork:string#45?*
 PodResourceClaim name:string#1 resourceClaimName:string#3?* resourceClaimTemplateName:string#4?*
 PodResourceClaimStatus name:string#1 resourceClaimName:string#2?*
 PodExtendedResourceClaimStatus requestMappings:[]ContainerExtendedResourceRequest#1@atomic resourceClaimName:string#2
@@ -253,7 +254,7 @@ PodSecurityContext seLinuxOptions:SELinuxOptions#1? windowsOptions:WindowsSecuri
   supplementalGroupsPolicy:string#12?*|Merge|Strict fsGroup:int64#5?* sysctls:[]Sysctl#7?@atomic
   fsGroupChangePolicy:string#9?*|OnRootMismatch|Always seccompProfile:SeccompProfile#10?
   appArmorProfile:AppArmorProfile#11? seLinuxChangePolicy:string#13?*|Recursive|MountOption
-SeccompProfile type:string#1|Unconfined|RuntimeDefault|Localhost localhostProfile:string#2?*
+SeccompProfile type:string#1|Unconfined|RuntimeDefault|Localhost localhostProfile:string#2?* oci:SecurityProfileOCI#3?
 AppArmorProfile type:string#1|Unconfined|RuntimeDefault|Localhost localhostProfile:string#2?*
 PodDNSConfig nameservers:[]string#1?@atomic searches:[]string#2?@atomic options:[]PodDNSConfigOption#3?@atomic
 PodDNSConfigOption name:string#1? value:string#2?*
@@ -267,7 +268,8 @@ EphemeralContainerCommon name:string#1 image:string#2? command:[]string#3?@atomi
   volumeDevices:[]VolumeDevice#21?@map(devicePath)^merge:devicePath livenessProbe:Probe#10? readinessProbe:Probe#11?
   startupProbe:Probe#22? lifecycle:Lifecycle#12? terminationMessagePath:string#13?
   terminationMessagePolicy:string#20?|File|FallbackToLogsOnError imagePullPolicy:string#14?|Always|Never|IfNotPresent
-  securityContext:SecurityContext#15? stdin:boolean#16? stdinOnce:boolean#17? tty:boolean#18?
+  securityContext:SecurityContext#15? hostCgroupNamespace:boolean#26?* stdin:boolean#16? stdinOnce:boolean#17?
+  tty:boolean#18?
 EphemeralContainer +EphemeralContainerCommon#1 targetContainerName:string#2?
 PodStatus observedGeneration:int64#17? phase:string#1?|Pending|Running|Succeeded|Failed|Unknown
   conditions:[]PodCondition#2?@map(type)^merge:type message:string#3? reason:string#4? nominatedNodeName:string#11?
@@ -277,7 +279,8 @@ PodStatus observedGeneration:int64#17? phase:string#1?|Pending|Running|Succeeded
   resize:string#14?|InProgress|Deferred|Infeasible
   resourceClaimStatuses:[]PodResourceClaimStatus#15?@map(name)^merge,retainKeys:name
   extendedResourceClaimStatus:PodExtendedResourceClaimStatus#18? allocatedResources:{}Quantity#19?
-  resources:ResourceRequirements#20?
+  resources:ResourceRequirements#20? extraNodeAllocatableResources:[]ExtraNodeAllocatableResource#24?@atomic
+  volumeStatuses:[]PodVolumeStatus#23?@map(name)^merge:name
   nodeAllocatableResourceClaimStatuses:[]NodeAllocatableResourceClaimStatus#21?@map(resourceClaimName)^merge:resourceClaimName
   volumeHealth:[]PodVolumeHealth#22?@atomic
 PodStatusResult +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& status:PodStatus#2?&
@@ -330,7 +333,7 @@ ConfigMapNodeConfigSource namespace:string#1 name:string#2 uid:string#3? resourc
   kubeletConfigKey:string#5
 DaemonEndpoint Port:int32#1
 NodeDaemonEndpoints kubeletEndpoint:DaemonEndpoint#1?&
-NodeRuntimeHandlerFeatures recursiveReadOnlyMounts:boolean#1?* userNamespaces:boolean#2?*
+NodeRuntimeHandlerFeatures recursiveReadOnlyMounts:boolean#1?* userNamespaces:boolean#2?* cgroupNamespaces:boolean#3?*
 NodeRuntimeHandler name:string#1~ features:NodeRuntimeHandlerFeatures#2?
 NodeFeatures supplementalGroupsPolicy:boolean#1?*
 NodeSystemInfo machineID:string#1 systemUUID:string#2 bootID:string#3 kernelVersion:string#4 osImage:string#5
@@ -414,7 +417,7 @@ DownwardAPIProjection items:[]DownwardAPIVolumeFile#1?@atomic
 SecurityContext capabilities:Capabilities#1? privileged:boolean#2?* seLinuxOptions:SELinuxOptions#3?
   windowsOptions:WindowsSecurityContextOptions#10? runAsUser:int64#4?* runAsGroup:int64#8?* runAsNonRoot:boolean#5?*
   readOnlyRootFilesystem:boolean#6?* allowPrivilegeEscalation:boolean#7?* procMount:string#9?*|Default|Unmasked
-  seccompProfile:SeccompProfile#11? appArmorProfile:AppArmorProfile#12?
+  seccompProfile:SeccompProfile#11? appArmorProfile:AppArmorProfile#12? cgroupOptions:CgroupOptions#13?
 SELinuxOptions user:string#1? role:string#2? type:string#3? level:string#4?
 WindowsSecurityContextOptions gmsaCredentialSpecName:string#1?* gmsaCredentialSpec:string#2?* runAsUserName:string#3?*
   hostProcess:boolean#4?*
@@ -428,9 +431,14 @@ NodeAllocatableResourceClaimStatus resourceClaimName:string#1 containers:[]strin
 NodeAllocatableMappedResources name:string#1 quantity:Quantity#2~*
 NodeAllocatableOverheadResources name:string#1 perPod:Quantity#2?* perContainer:Quantity#3?*
 NodePodPreemptionPolicy disableResizePreemption:[]string#1?@atomic
-VolumeHealthStatus healthConditions:[]VolumeHealthCondition#1?@map(status)^merge:status lastTransitionTime:Time#2?&
+VolumeHealthStatus healthConditions:[]VolumeHealthCondition#1?@map(status) lastTransitionTime:Time#2?&
 EvictionResponder name:string#1 priority:int32#2~*
 PodVolumeHealth name:string#1 healthConditions:[]VolumeHealthCondition#2?@map(status)^merge:status
   lastTransitionTime:Time#3?&
 VolumeHealthCondition status:string#1 reason:string#2 message:string#3?
+ExtraNodeAllocatableResource containerName:string#1 requests:{}Quantity#2? limits:{}Quantity#3?
+PodVolumeStatus name:string#1 healthStatus:VolumeHealthStatus#2? hostPhase:string#3?
+SecurityProfileOCI ref:string#1 baseProfile:SecurityProfileOCIBase#2?
+CgroupOptions mountMode:string#1?*
+SecurityProfileOCIBase type:string#1 localhostProfile:string#2?*
 `;

@@ -13,9 +13,9 @@ Device name:string#1 attributes:{}DeviceAttribute#2? capacity:{}DeviceCapacity#3
   nodeAllocatableResources:{}NodeAllocatableResource#14?
   nodeAllocatableResourceMappings:{}NodeAllocatableResourceMapping#13?
 NodeAllocatableResourceMapping capacityKey:string#1?* allocationMultiplier:Quantity#2?*
-DeviceCounterConsumption counterSet:string#1 counters:{}Counter#2?! compatibilityGroups:[]string#3?@atomic
+DeviceCounterConsumption counterSet:string#1 counters:{}CounterRequirement#2?! compatibilityGroups:[]string#3?@atomic
 DeviceCapacity value:Quantity#1& requestPolicy:CapacityRequestPolicy#2?
-Counter value:Quantity#1&
+Counter value:Quantity#1& consumptionPolicy:CapacityRequestPolicy#2?
 CapacityRequestPolicy default:Quantity#1~ validValues:[]Quantity#3?@atomic validRange:CapacityRequestPolicyRange#4?
 CapacityRequestPolicyRange min:Quantity#1?*! max:Quantity#2?* step:Quantity#3?*
 DeviceAttribute int:int64#2?* bool:boolean#3?* string:string#4?* version:string#5?* ints:[]int64#6?@atomic
@@ -52,12 +52,12 @@ DeviceAllocationResult results:[]DeviceRequestAllocationResult#1?@atomic
 DeviceRequestAllocationResult request:string#1 driver:string#2 pool:string#3 device:string#4 adminAccess:boolean#5?*
   tolerations:[]DeviceToleration#6?@atomic bindingConditions:[]string#7?@atomic
   bindingFailureConditions:[]string#8?@atomic shareID:string#9?* consumedCapacity:{}Quantity#10?
-  skipNodeOperations:[]string#11?@atomic
+  skipNodeOperations:[]string#11?@atomic consumedCounters:[]CounterSetConsumption#12?@atomic
 DeviceAllocationConfiguration source:string#1|FromClass|FromClaim requests:[]string#2?@atomic +DeviceConfiguration#3
 ResourceClaimList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]ResourceClaim#2
 DeviceClass +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:DeviceClassSpec#2&
 DeviceClassSpec selectors:[]DeviceSelector#1?@atomic config:[]DeviceClassConfiguration#2?@atomic
-  extendedResourceName:string#4?*
+  extendedResourceName:string#4?* extendedResourceRequest:ExtendedResourceRequest#5?
 DeviceClassConfiguration +DeviceConfiguration#1
 DeviceClassList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]DeviceClass#2
 ResourceClaimTemplate +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:ResourceClaimTemplateSpec#2&
@@ -75,5 +75,9 @@ DeviceTaintRuleSpec deviceSelector:DeviceTaintSelector#1? taint:DeviceTaint#2?!&
 DeviceTaintRuleStatus conditions:[]meta-v1.Condition#1?@map(type)^merge:type
 NodeAllocatableMapping capacityKey:string#1?* capacityMultiplier:Quantity#2?* deviceMultiplier:Quantity#3?*
 NodeAllocatableOverhead perPod:Quantity#1?* perContainer:Quantity#2?*
-DeviceTaintSelector driver:string#2?* pool:string#3?* device:string#4?*
+DeviceTaintSelector driver:string#2?* pool:string#3?* device:string#4?* all:boolean#6?*
+ExtendedResourceRequest capacity:CapacityRequirements#1?
+CounterRequirement value:Quantity#1?& valueFrom:CounterValueFrom#2?
+CounterSetConsumption counterSet:string#1 counters:{}Quantity#2
+CounterValueFrom capacityName:string#1
 `;

@@ -1,4 +1,4 @@
-/** Types of io.k8s.api.scheduling.v1alpha3, as far as Jobs use them. The notation is in facts.ts. */
+/** Types of io.k8s.api.scheduling.v1alpha3, which Jobs used in Kubernetes 1.37. The notation is in facts.ts. */
 export const schedulingV1alpha3TypeTable = `
 WorkloadPodGroupSchedulingPolicy basic:WorkloadPodGroupBasicSchedulingPolicy#1?
   gang:WorkloadPodGroupGangSchedulingPolicy#2?

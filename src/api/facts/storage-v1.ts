@@ -23,6 +23,7 @@ CSIDriverSpec attachRequired:boolean#1?* podInfoOnMount:boolean#2?*
 TokenRequest audience:string#1 expirationSeconds:int64#2?*
 CSINode +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:CSINodeSpec#2& status:CSINodeStatus#3?
 CSINodeSpec drivers:[]CSINodeDriver#1@map(name)^merge:name
+  driverRegistrations:[]CSINodeDriverRegistration#2?@map(name)^merge:name
 CSINodeDriver name:string#1 nodeID:string#2 topologyKeys:[]string#3~@atomic allocatable:VolumeNodeResources#4?
 VolumeNodeResources count:int32#1?*
 CSINodeList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]CSINode#2
@@ -35,4 +36,5 @@ CSINodeStatus storageHealth:[]StorageHealth#1?@map(name)^merge:name
 StorageHealth name:string#1 healthConditions:[]StorageHealthCondition#2?@atomic
 StorageHealthCondition status:string#1 reason:string#2 message:string#3? accessMode:string#4?* volumeMode:string#5?*
   lastTransitionTime:Time#6?&
+CSINodeDriverRegistration name:string#1 nodeID:string#2
 `;

@@ -189,6 +189,7 @@ export interface SubjectAccessReviewSpec {
   groups?: string[];
   extra?: Record<string, string[]>;
   uid?: string;
+  authorizationOptions?: AuthorizationOptions;
 }
 
 export interface ResourceAttributes {
@@ -224,11 +225,48 @@ export interface NonResourceAttributes {
   verb?: string;
 }
 
+export interface AuthorizationOptions {
+  handledDecisionTypes: string[];
+}
+
 export interface SubjectAccessReviewStatus {
   allowed: boolean;
   denied?: boolean;
   reason?: string;
   evaluationError?: string;
+  conditionalDecision?: ConditionsAwareDecision;
+}
+
+export interface ConditionsAwareDecision {
+  type: string;
+  deny?: UnconditionalDecision;
+  noOpinion?: UnconditionalDecision;
+  allow?: UnconditionalDecision;
+  conditionsMap?: ConditionsMap;
+  union?: NamedConditionsAwareDecision[];
+}
+
+export interface UnconditionalDecision {
+  reason?: string;
+  evaluationError?: string;
+}
+
+export interface ConditionsMap {
+  denyConditions?: AuthorizationCondition[];
+  noOpinionConditions?: AuthorizationCondition[];
+  allowConditions?: AuthorizationCondition[];
+}
+
+export interface AuthorizationCondition {
+  id: string;
+  condition?: string;
+  type?: string;
+  description?: string;
+}
+
+export interface NamedConditionsAwareDecision {
+  authorizerName: string;
+  decision: ConditionsAwareDecision;
 }
 
 export interface LocalSubjectAccessReview {
@@ -250,6 +288,7 @@ export interface SelfSubjectAccessReview {
 export interface SelfSubjectAccessReviewSpec {
   resourceAttributes?: ResourceAttributes;
   nonResourceAttributes?: NonResourceAttributes;
+  authorizationOptions?: AuthorizationOptions;
 }
 
 export interface SelfSubjectRulesReview {

@@ -28,6 +28,7 @@ export interface Container {
   terminationMessagePolicy?: string;
   imagePullPolicy?: string;
   securityContext?: SecurityContext;
+  hostCgroupNamespace?: boolean;
   stdin?: boolean;
   stdinOnce?: boolean;
   tty?: boolean;
@@ -204,6 +205,7 @@ export interface SecurityContext {
   procMount?: string;
   seccompProfile?: SeccompProfile;
   appArmorProfile?: AppArmorProfile;
+  cgroupOptions?: CgroupOptions;
 }
 
 export interface Capabilities {
@@ -228,11 +230,26 @@ export interface WindowsSecurityContextOptions {
 export interface SeccompProfile {
   type: string;
   localhostProfile?: string;
+  oci?: SecurityProfileOCI;
+}
+
+export interface SecurityProfileOCI {
+  ref: string;
+  baseProfile?: SecurityProfileOCIBase;
+}
+
+export interface SecurityProfileOCIBase {
+  type: string;
+  localhostProfile?: string;
 }
 
 export interface AppArmorProfile {
   type: string;
   localhostProfile?: string;
+}
+
+export interface CgroupOptions {
+  mountMode?: string;
 }
 
 export interface EphemeralContainer {
@@ -258,6 +275,7 @@ export interface EphemeralContainer {
   terminationMessagePolicy?: string;
   imagePullPolicy?: string;
   securityContext?: SecurityContext;
+  hostCgroupNamespace?: boolean;
   stdin?: boolean;
   stdinOnce?: boolean;
   tty?: boolean;

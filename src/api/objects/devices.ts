@@ -123,6 +123,12 @@ export interface DeviceRequestAllocationResult {
   shareID?: string;
   consumedCapacity?: Record<string, string>;
   skipNodeOperations?: string[];
+  consumedCounters?: CounterSetConsumption[];
+}
+
+export interface CounterSetConsumption {
+  counterSet: string;
+  counters: Record<string, string>;
 }
 
 export interface DeviceAllocationConfiguration {
@@ -177,10 +183,15 @@ export interface DeviceClassSpec {
   selectors?: DeviceSelector[];
   config?: DeviceClassConfiguration[];
   extendedResourceName?: string;
+  extendedResourceRequest?: ExtendedResourceRequest;
 }
 
 export interface DeviceClassConfiguration {
   opaque?: OpaqueDeviceConfiguration;
+}
+
+export interface ExtendedResourceRequest {
+  capacity?: CapacityRequirements;
 }
 
 export interface ResourceSlice {
@@ -256,12 +267,17 @@ export interface CapacityRequestPolicyRange {
 
 export interface DeviceCounterConsumption {
   counterSet: string;
-  counters?: Record<string, Counter>;
+  counters?: Record<string, CounterRequirement>;
   compatibilityGroups?: string[];
 }
 
-export interface Counter {
-  value: string;
+export interface CounterRequirement {
+  value?: string;
+  valueFrom?: CounterValueFrom;
+}
+
+export interface CounterValueFrom {
+  capacityName: string;
 }
 
 export interface DeviceTaint {
@@ -297,6 +313,11 @@ export interface CounterSet {
   counters?: Record<string, Counter>;
 }
 
+export interface Counter {
+  value: string;
+  consumptionPolicy?: CapacityRequestPolicy;
+}
+
 export interface DeviceTaintRule {
   apiVersion?: string;
   kind?: string;
@@ -314,6 +335,7 @@ export interface DeviceTaintSelector {
   driver?: string;
   pool?: string;
   device?: string;
+  all?: boolean;
 }
 
 export interface DeviceTaintRuleStatus {

@@ -6,6 +6,12 @@
 import type { ObjectMeta } from '../object.ts';
 import type { PodTemplateSpec } from './pod.ts';
 import type { LabelSelector, ObjectReference } from './reference.ts';
+import type {
+  WorkloadPodGroupDisruptionMode,
+  WorkloadPodGroupResourceClaim,
+  WorkloadPodGroupSchedulingConstraints,
+  WorkloadPodGroupSchedulingPolicy,
+} from './workloads.ts';
 
 export interface Job {
   apiVersion?: string;
@@ -43,6 +49,7 @@ export interface PodFailurePolicyRule {
   action: string;
   onExitCodes?: PodFailurePolicyOnExitCodesRequirement;
   onPodConditions?: PodFailurePolicyOnPodConditionsPattern[];
+  name?: string;
 }
 
 export interface PodFailurePolicyOnExitCodesRequirement {
@@ -70,40 +77,6 @@ export interface JobSchedulingConfiguration {
   schedulingConstraints?: WorkloadPodGroupSchedulingConstraints;
   disruptionMode?: WorkloadPodGroupDisruptionMode;
   resourceClaims?: WorkloadPodGroupResourceClaim[];
-}
-
-export interface WorkloadPodGroupSchedulingPolicy {
-  basic?: WorkloadPodGroupBasicSchedulingPolicy;
-  gang?: WorkloadPodGroupGangSchedulingPolicy;
-}
-
-export interface WorkloadPodGroupBasicSchedulingPolicy {}
-
-export interface WorkloadPodGroupGangSchedulingPolicy {
-  minCount?: number;
-}
-
-export interface WorkloadPodGroupSchedulingConstraints {
-  topology?: TopologyConstraint[];
-}
-
-export interface TopologyConstraint {
-  key: string;
-}
-
-export interface WorkloadPodGroupDisruptionMode {
-  single?: WorkloadPodGroupSingleDisruptionMode;
-  all?: WorkloadPodGroupAllDisruptionMode;
-}
-
-export interface WorkloadPodGroupSingleDisruptionMode {}
-
-export interface WorkloadPodGroupAllDisruptionMode {}
-
-export interface WorkloadPodGroupResourceClaim {
-  name: string;
-  resourceClaimName?: string;
-  resourceClaimTemplateName?: string;
 }
 
 export interface JobStatus {

@@ -130,6 +130,7 @@ export interface NodeRuntimeHandler {
 export interface NodeRuntimeHandlerFeatures {
   recursiveReadOnlyMounts?: boolean;
   userNamespaces?: boolean;
+  cgroupNamespaces?: boolean;
 }
 
 export interface NodeFeatures {

@@ -69,6 +69,7 @@ export interface PodSpec {
   hostnameOverride?: string;
   schedulingGroup?: PodSchedulingGroup;
   evictionResponders?: EvictionResponder[];
+  podNetwork?: string;
 }
 
 export interface PodSecurityContext {
@@ -156,6 +157,8 @@ export interface PodStatus {
   extendedResourceClaimStatus?: PodExtendedResourceClaimStatus;
   allocatedResources?: Record<string, string>;
   resources?: ResourceRequirements;
+  extraNodeAllocatableResources?: ExtraNodeAllocatableResource[];
+  volumeStatuses?: PodVolumeStatus[];
   nodeAllocatableResourceClaimStatuses?: NodeAllocatableResourceClaimStatus[];
   volumeHealth?: PodVolumeHealth[];
 }
@@ -274,6 +277,29 @@ export interface ContainerExtendedResourceRequest {
   requestName: string;
 }
 
+export interface ExtraNodeAllocatableResource {
+  containerName: string;
+  requests?: Record<string, string>;
+  limits?: Record<string, string>;
+}
+
+export interface PodVolumeStatus {
+  name: string;
+  healthStatus?: VolumeHealthStatus;
+  hostPhase?: string;
+}
+
+export interface VolumeHealthStatus {
+  healthConditions?: VolumeHealthCondition[];
+  lastTransitionTime?: string;
+}
+
+export interface VolumeHealthCondition {
+  status: string;
+  reason: string;
+  message?: string;
+}
+
 export interface NodeAllocatableResourceClaimStatus {
   resourceClaimName: string;
   containers?: string[];
@@ -297,12 +323,6 @@ export interface PodVolumeHealth {
   name: string;
   healthConditions?: VolumeHealthCondition[];
   lastTransitionTime?: string;
-}
-
-export interface VolumeHealthCondition {
-  status: string;
-  reason: string;
-  message?: string;
 }
 
 export interface Binding {

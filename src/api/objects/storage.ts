@@ -5,7 +5,7 @@
  */
 import type { ObjectMeta } from '../object.ts';
 import type { NodeSelector } from './placement.ts';
-import type { VolumeHealthCondition } from './pod.ts';
+import type { VolumeHealthStatus } from './pod.ts';
 import type { Condition, LabelSelector, ObjectReference } from './reference.ts';
 import type {
   AWSElasticBlockStoreVolumeSource,
@@ -216,11 +216,6 @@ export interface ModifyVolumeStatus {
   status: string;
 }
 
-export interface VolumeHealthStatus {
-  healthConditions?: VolumeHealthCondition[];
-  lastTransitionTime?: string;
-}
-
 export interface StorageClass {
   apiVersion?: string;
   kind?: string;
@@ -279,6 +274,7 @@ export interface CSINode {
 
 export interface CSINodeSpec {
   drivers: CSINodeDriver[];
+  driverRegistrations?: CSINodeDriverRegistration[];
 }
 
 export interface CSINodeDriver {
@@ -290,6 +286,11 @@ export interface CSINodeDriver {
 
 export interface VolumeNodeResources {
   count?: number;
+}
+
+export interface CSINodeDriverRegistration {
+  name: string;
+  nodeID: string;
 }
 
 export interface CSINodeStatus {

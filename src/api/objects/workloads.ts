@@ -25,6 +25,7 @@ export interface DeploymentSpec {
   revisionHistoryLimit?: number;
   paused?: boolean;
   progressDeadlineSeconds?: number;
+  scheduling?: DeploymentSchedulingConfiguration;
 }
 
 export interface DeploymentStrategy {
@@ -35,6 +36,47 @@ export interface DeploymentStrategy {
 export interface RollingUpdateDeployment {
   maxUnavailable?: number | string;
   maxSurge?: number | string;
+}
+
+export interface DeploymentSchedulingConfiguration {
+  schedulingPolicy?: WorkloadPodGroupSchedulingPolicy;
+  schedulingConstraints?: WorkloadPodGroupSchedulingConstraints;
+  disruptionMode?: WorkloadPodGroupDisruptionMode;
+  resourceClaims?: WorkloadPodGroupResourceClaim[];
+}
+
+export interface WorkloadPodGroupSchedulingPolicy {
+  basic?: WorkloadPodGroupBasicSchedulingPolicy;
+  gang?: WorkloadPodGroupGangSchedulingPolicy;
+}
+
+export interface WorkloadPodGroupBasicSchedulingPolicy {}
+
+export interface WorkloadPodGroupGangSchedulingPolicy {
+  minCount?: number;
+}
+
+export interface WorkloadPodGroupSchedulingConstraints {
+  topology?: WorkloadTopologyConstraint[];
+}
+
+export interface WorkloadTopologyConstraint {
+  key: string;
+}
+
+export interface WorkloadPodGroupDisruptionMode {
+  single?: WorkloadPodGroupSingleDisruptionMode;
+  all?: WorkloadPodGroupAllDisruptionMode;
+}
+
+export interface WorkloadPodGroupSingleDisruptionMode {}
+
+export interface WorkloadPodGroupAllDisruptionMode {}
+
+export interface WorkloadPodGroupResourceClaim {
+  name: string;
+  resourceClaimName?: string;
+  resourceClaimTemplateName?: string;
 }
 
 export interface DeploymentStatus {

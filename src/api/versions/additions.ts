@@ -20,12 +20,24 @@ export interface AddedField {
 }
 
 const SCALE_TO_ZERO: AddedField = { since: 37, value: 0 };
+const FILE_USER: AddedField = { since: 38 };
 
 export const ADDED_FIELDS: Readonly<Record<string, AddedField>> = {
   'autoscaling.v1.HorizontalPodAutoscalerSpec.minReplicas': SCALE_TO_ZERO,
   'autoscaling.v2.HorizontalPodAutoscalerSpec.minReplicas': SCALE_TO_ZERO,
   'autoscaling.v2.HorizontalPodAutoscalerCondition.observedGeneration': { since: 37 },
   'core.v1.NodeSystemInfo.runningInUserNamespace': { since: 37 },
+  'core.v1.ClusterTrustBundleProjection.user': FILE_USER,
+  'core.v1.ConfigMapVolumeSource.defaultUser': FILE_USER,
+  'core.v1.DownwardAPIVolumeFile.user': FILE_USER,
+  'core.v1.DownwardAPIVolumeSource.defaultUser': FILE_USER,
+  'core.v1.KeyToPath.user': FILE_USER,
+  'core.v1.PodCertificateProjection.user': FILE_USER,
+  'core.v1.ProjectedVolumeSource.defaultUser': FILE_USER,
+  'core.v1.SecretVolumeSource.defaultUser': FILE_USER,
+  'core.v1.ServiceAccountTokenProjection.user': FILE_USER,
+  'core.v1.NodeSpec.podPreemptionPolicy': { since: 38 },
+  'resource.v1.DeviceTaintSelector.all': { since: 38 },
 };
 
 const SEARCH = new FieldSearch(ADDED_FIELDS);

@@ -22,7 +22,7 @@ export class FieldSearch<T> {
   readonly #entries: Readonly<Record<string, T>>;
   readonly #steps = new Map<string, Step<T>[]>();
 
-  /** The keys are a type and one of its fields, such as `core.v1.Container.name`. Maps are not entered. */
+  /** The keys are a type and one of its fields, such as `core.v1.Container.name`. */
   constructor(entries: Readonly<Record<string, T>>) {
     this.#entries = entries;
   }
@@ -50,6 +50,12 @@ export class FieldSearch<T> {
           this.#visit(field.type, member[at], path, found);
           path.pop();
         }
+      else
+        for (const [key, item] of Object.entries(member)) {
+          path.push(`[${key}]`);
+          this.#visit(field.type, item, path, found);
+          path.pop();
+        }
       path.pop();
     }
   }
@@ -70,4 +76,6 @@ export class FieldSearch<T> {
 }
 
 const formatPath = (path: readonly (string | number)[]): string =>
-  path.map((step, at) => (typeof step === 'number' ? `[${step}]` : at === 0 ? step : `.${step}`)).join('');
+  path
+    .map((step, at) => (typeof step === 'number' ? `[${step}]` : at === 0 || step.startsWith('[') ? step : `.${step}`))
+    .join('');

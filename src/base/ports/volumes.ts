@@ -11,6 +11,8 @@ export interface VolumeFile {
    * On a node that does not run as root, all users may read the file.
    */
   owner?: number;
+  /** The uid that the file is given to in the end, without a change of its mode. It needs a node that runs as root. */
+  user?: number;
 }
 
 /** The size of a file system, and its free part. */

@@ -160,7 +160,7 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
 
 function writeAll(directory: string, files: Record<string, VolumeFile>): void {
   mkdirSync(directory, { recursive: true, mode: 0o755 });
-  for (const [path, { content, mode, owner }] of Object.entries(files)) {
+  for (const [path, { content, mode, owner, user }] of Object.entries(files)) {
     if (path.startsWith('/') || path.split('/').includes('..'))
       throw new Fault('RUNTIME_VOLUME', `file name '${path}' leaves its volume`, 'never');
     const file = join(directory, path);
@@ -168,6 +168,7 @@ function writeAll(directory: string, files: Record<string, VolumeFile>): void {
     writeFileSync(file, content);
     chmodSync(file, mode);
     if (owner !== undefined) giveToUser(file, owner);
+    if (user !== undefined && process.getuid?.() === 0) chownSync(file, user, 0);
   }
 }
 

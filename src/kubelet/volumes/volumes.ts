@@ -34,21 +34,32 @@ export type VolumeFilesByPath = Record<string, VolumeFile>;
 const DEFAULT_MODE = 0o644;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
+type FileAccess = Pick<VolumeFile, 'mode' | 'user'>;
+
+/** The mode and user of a file: its own, or else those of its volume. */
+function accessOf(item: { mode?: number | undefined; user?: number | undefined }, defaults: FileAccess): FileAccess {
+  const { mode = defaults.mode, user = defaults.user } = item;
+  return user === undefined ? { mode } : { mode, user };
+}
+
+const defaultAccessOf = (source: { defaultMode?: number; defaultUser?: number }): FileAccess =>
+  accessOf({ mode: source.defaultMode, user: source.defaultUser }, { mode: DEFAULT_MODE });
+
 function select(
   data: Record<string, Uint8Array>,
   items: KeyToPath[] | undefined,
-  mode: number,
+  defaults: FileAccess,
   optional: boolean,
   source: string,
 ): VolumeFilesByPath {
   const files: VolumeFilesByPath = {};
   if (!items) {
-    for (const [key, content] of Object.entries(data)) files[key] = { content, mode };
+    for (const [key, content] of Object.entries(data)) files[key] = { content, ...defaults };
     return files;
   }
   for (const item of items) {
     const content = data[item.key];
-    if (content) files[item.path] = { content, mode: item.mode ?? mode };
+    if (content) files[item.path] = { content, ...accessOf(item, defaults) };
     else if (!optional)
       throw new Fault('KUBELET_VOLUME', `references non-existent ${source} key: ${item.key}`, 'later');
   }
@@ -57,7 +68,7 @@ function select(
 
 async function configMapFiles(
   source: ConfigMapProjection,
-  mode: number,
+  defaults: FileAccess,
   references: PodReferenceLookup,
 ): Promise<VolumeFilesByPath> {
   const map = await references.configMap(source.name ?? '');
@@ -68,12 +79,12 @@ async function configMapFiles(
   const data: Record<string, Uint8Array> = {};
   for (const [key, value] of Object.entries(map.data ?? {})) data[key] = bytes(value);
   for (const [key, value] of Object.entries(map.binaryData ?? {})) data[key] = decodeBase64(value);
-  return select(data, source.items, mode, source.optional ?? false, 'config');
+  return select(data, source.items, defaults, source.optional ?? false, 'config');
 }
 
 async function secretFiles(
   source: SecretProjection,
-  mode: number,
+  defaults: FileAccess,
   references: PodReferenceLookup,
 ): Promise<VolumeFilesByPath> {
   const secret = await references.secret(source.name ?? '');
@@ -82,12 +93,12 @@ async function secretFiles(
     throw new Fault('KUBELET_VOLUME', `secret "${source.name}" not found`, 'later');
   }
   const data = Object.fromEntries(Object.entries(secret.data ?? {}).map(([key, value]) => [key, decodeBase64(value)]));
-  return select(data, source.items, mode, source.optional ?? false, 'secret');
+  return select(data, source.items, defaults, source.optional ?? false, 'secret');
 }
 
 function downwardFiles(
   items: DownwardAPIVolumeFile[],
-  mode: number,
+  defaults: FileAccess,
   pod: Pod,
   facts: DownwardApiValues,
 ): VolumeFilesByPath {
@@ -99,7 +110,7 @@ function downwardFiles(
       const container = findPodContainer(pod, item.resourceFieldRef.containerName) ?? pod.spec?.containers[0];
       if (container) value = downwardApiResource(container, item.resourceFieldRef, facts);
     }
-    files[item.path] = { content: bytes(value), mode: item.mode ?? mode };
+    files[item.path] = { content: bytes(value), ...accessOf(item, defaults) };
   }
   return files;
 }
@@ -107,33 +118,36 @@ function downwardFiles(
 /** Returns the files of a volume that is built from API objects; undefined for other kinds of volume. */
 async function filesOf(volume: Volume, pod: Pod, from: VolumeSources): Promise<VolumeFilesByPath | undefined> {
   const { facts, references } = from;
-  if (volume.configMap)
-    return await configMapFiles(volume.configMap, volume.configMap.defaultMode ?? DEFAULT_MODE, references);
+  if (volume.configMap) return await configMapFiles(volume.configMap, defaultAccessOf(volume.configMap), references);
   if (volume.secret) {
-    const { secretName, items, optional, defaultMode } = volume.secret;
+    const { secretName, items, optional } = volume.secret;
     const source: SecretProjection = {
       ...(secretName === undefined ? {} : { name: secretName }),
       ...(items ? { items } : {}),
       ...(optional === undefined ? {} : { optional }),
     };
-    return await secretFiles(source, defaultMode ?? DEFAULT_MODE, references);
+    return await secretFiles(source, defaultAccessOf(volume.secret), references);
   }
   if (volume.downwardAPI)
-    return downwardFiles(volume.downwardAPI.items ?? [], volume.downwardAPI.defaultMode ?? DEFAULT_MODE, pod, facts);
+    return downwardFiles(volume.downwardAPI.items ?? [], defaultAccessOf(volume.downwardAPI), pod, facts);
   if (!volume.projected) return undefined;
-  const mode = volume.projected.defaultMode ?? DEFAULT_MODE;
+  const defaults = defaultAccessOf(volume.projected);
   const files: VolumeFilesByPath = {};
   for (const source of volume.projected.sources ?? []) {
-    if (source.configMap) Object.assign(files, await configMapFiles(source.configMap, mode, references));
-    if (source.secret) Object.assign(files, await secretFiles(source.secret, mode, references));
-    if (source.downwardAPI) Object.assign(files, downwardFiles(source.downwardAPI.items ?? [], mode, pod, facts));
+    if (source.configMap) Object.assign(files, await configMapFiles(source.configMap, defaults, references));
+    if (source.secret) Object.assign(files, await secretFiles(source.secret, defaults, references));
+    if (source.downwardAPI) Object.assign(files, downwardFiles(source.downwardAPI.items ?? [], defaults, pod, facts));
     if (source.clusterTrustBundle) {
       const content = bytes(await readTrustBundleFile(from.client, source.clusterTrustBundle));
-      files[source.clusterTrustBundle.path] = { content, mode };
+      files[source.clusterTrustBundle.path] = { content, ...accessOf(source.clusterTrustBundle, defaults) };
     }
     if (source.serviceAccountToken) {
       const content = bytes(await from.tokens.tokenFor(pod, source.serviceAccountToken));
-      files[source.serviceAccountToken.path] = { content, mode, ...ownerOf(pod) };
+      files[source.serviceAccountToken.path] = {
+        content,
+        ...accessOf(source.serviceAccountToken, defaults),
+        ...ownerOf(pod),
+      };
     }
   }
   return files;

@@ -111,6 +111,9 @@ async function handleCollection(call: Call): Promise<void> {
     throw kind.custom === undefined ? notAllowed() : pathNotFoundError();
   switch (exchange.request.method) {
     case 'GET':
+      // A list without `shardInfo` tells the client that it has to filter by itself (KEP-5866).
+      if (exchange.query.get('shardSelector'))
+        exchange.warn('shardSelector: has no effect in this cluster; the answer has the objects of all shards');
       if (booleanQueryParam(exchange.query, 'watch') === true || route.legacyWatch)
         return await answerWatch(call, undefined);
       return await answerList(call);
@@ -118,6 +121,8 @@ async function handleCollection(call: Call): Promise<void> {
       return await answerCreate(call);
     case 'DELETE': {
       const options = parseDeleteOptions(exchange.query, await readDeleteBody(exchange.request));
+      if (exchange.query.get('shardSelector'))
+        throw badRequest('shardSelector: this cluster would delete the objects of all shards; use a labelSelector');
       const selection = parseListOptions(exchange.query, route.namespace);
       const presenter = presenterOf(call, ['table', 'metadataList']);
       const { items, revision } = await verbs.deleteCollection(kind, selection, options);

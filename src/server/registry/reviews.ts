@@ -21,6 +21,7 @@ import { isFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
 import { invalidObjectError, validateExternalWrite } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isSelectorOperator } from '#src/api/validation/vocabulary.ts';
+import { deleteDisabledFields } from '#src/api/versions/disabled-fields.ts';
 import type { AuthorizationQuery, Rbac } from './authorization-queries.ts';
 import { findNonResourcePathGrant } from './authorize-path.ts';
 import { findAuthorizationGrant, hasBuiltInPermissions, isRequestAuthorized } from './authorize.ts';
@@ -58,6 +59,7 @@ export function isReviewKind(kind: ApiKind): boolean {
 /** Returns the review with its result in `status`. @throws ApiError 400, 422 for an invalid review. */
 export async function evaluateReview(question: Question, nowMs: number): Promise<NamedObject> {
   const { kind, object } = question;
+  deleteDisabledFields(kind.typeName, object);
   const causes = validateExternalWrite(kind, object);
   if (causes.length > 0) throw invalidObjectError(kind, '', causes);
   const answer = ANSWERERS[`${kind.apiVersion} ${kind.kind}`]?.(question);

@@ -32,7 +32,8 @@ function dropDisabledFields({ kind, name: objectName, result, warnings }: Draft)
     const why = `the Kubernetes feature ${entry.gate} is not enabled`;
     // Go clients send a struct even if nobody has set it.
     const isEmpty = typeof value === 'object' && Object.keys(value ?? {}).length === 0;
-    if (!isEmpty && entry.instead !== undefined) causes.forbidden(path, `${why}; ${entry.instead}`);
+    if (!isEmpty && entry.instead !== undefined && value !== entry.harmless)
+      causes.forbidden(path, `${why}; ${entry.instead}`);
     else delete parent[name];
     if (!isEmpty && warnings.length < WARNINGS_MAX) warnings.push(`${path}: dropped, because ${why}`);
   }
@@ -50,9 +51,16 @@ function holdBackAdditions(draft: Draft): void {
   for (const { path, parent, name, entry } of found) {
     if (stored.has(entry)) continue;
     const what = 'value' in entry ? `${path}: ${String(entry.value)}` : path;
-    if (isExternalWrite(draft) || 'value' in entry) requireUpgradedNodes(draft, what, entry.since);
-    // Controllers and kubelets report such a field again after the upgrade, and the rest of their status is needed now.
-    else if (nodeOlderThan(draft, entry.since) !== undefined) delete parent[name];
+    const isInternal = !isExternalWrite(draft) && !('value' in entry);
+    if (isInternal && path.startsWith('status.')) {
+      // Controllers and kubelets report such a field again after the upgrade, and the rest of their status is needed now.
+      if (nodeOlderThan(draft, entry.since) !== undefined) delete parent[name];
+      continue;
+    }
+    // A controller copies a template that is stored already. A refusal would leave lost Pods unreplaced, and a
+    // ReplicaSet without the field would never match its Deployment, which would make new ones without end.
+    const isCopy = isInternal && result.metadata.ownerReferences?.some(({ controller }) => controller) === true;
+    if (!isCopy) requireUpgradedNodes(draft, what, entry.since);
   }
 }
 

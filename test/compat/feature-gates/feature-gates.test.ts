@@ -5,16 +5,20 @@ import { validateCreate } from '#src/api/validation.ts';
 import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import { type Json, kindNamed, makeObject } from '#test/support/api-object.ts';
 import { readRecordedFeatureGates } from './ask.ts';
-import { ABSENT_GATES, INAPPLICABLE_GATES, REFUSED_GATES, WORKING_GATES } from './table.ts';
+import { ABSENT_GATES, INAPPLICABLE_GATES, REFUSED_GATES, UNRECORDED_GATES, WORKING_GATES } from './table.ts';
 
 const root = new URL('../../../', import.meta.url);
+const limits = readFileSync(new URL('docs/LIMITS.md', root), 'utf8');
 
 test('each feature gate that is on by default has exactly one row', (t) => {
   const { version, gates } = readRecordedFeatureGates();
-  t.is(version, KUBERNETES_VERSION, 'test/scripts/kubernetes-types.ts --write records the gates');
+  const isRecorded = version === KUBERNETES_VERSION;
+  if (isRecorded) t.deepEqual(UNRECORDED_GATES.names, []);
+  else t.is(UNRECORDED_GATES.version, KUBERNETES_VERSION, 'test/scripts/kubernetes-types.ts --write records the gates');
+  t.is(limits.includes(`only up to ${version}`), !isRecorded, 'the limits say so if the recording is older');
   const inapplicable = Object.values(INAPPLICABLE_GATES).flatMap((names) => names.trim().split(/\s+/));
   const rows = [...Object.keys(WORKING_GATES), ...REFUSED_GATES, ...ABSENT_GATES, ...inapplicable];
-  t.deepEqual(rows.toSorted(), Object.keys(gates).toSorted());
+  t.deepEqual(rows.toSorted(), [...Object.keys(gates), ...UNRECORDED_GATES.names].toSorted());
 });
 
 test('the file that the row of a working gate names exists', (t) => {
@@ -25,8 +29,7 @@ test('the file that the row of a working gate names exists', (t) => {
 });
 
 test('the limits name exactly the gates that are missing', (t) => {
-  const [, section = ''] =
-    /^### Feature gates\n(.*?)^#/ms.exec(readFileSync(new URL('docs/LIMITS.md', root), 'utf8')) ?? [];
+  const [, section = ''] = /^### Feature gates\n(.*?)^#/ms.exec(limits) ?? [];
   const named = [...section.matchAll(/^\|([^|]*)\|/gm)].flatMap(([, cell = '']) => cell.match(/(?<=`)\w+(?=`)/g) ?? []);
   t.deepEqual(named.toSorted(), [...REFUSED_GATES, ...ABSENT_GATES].toSorted());
 });

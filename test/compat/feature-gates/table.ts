@@ -4,9 +4,35 @@
  * docs/developers/following-kubernetes.md says when to add rows.
  */
 
+/**
+ * The gates that were turned on after the version of recording.json, by the descriptions of fields, and by Kubernetes'
+ * changelog and manual from before the release. The list may be incomplete. Empty it when `version` is recorded.
+ */
+export const UNRECORDED_GATES: { readonly version: string; readonly names: readonly string[] } = {
+  version: '1.38',
+  names: [
+    'AllocatorPoolBufferCap',
+    'AtomicWriteVolumeUserFields',
+    'ConsistentGetFromCache',
+    'ContainerStopSignals',
+    'CRIListStreaming',
+    'DRAFractionalCapacityRange',
+    'DRAListTypeAttributes',
+    'InPlacePodVerticalScalingMemoryBackedVolumes',
+    'InPlacePodVerticalScalingSchedulerPreemption',
+    'KubeProxyNFTablesLocalhostNodePorts',
+    'OpenAPIV2LazyBuild',
+    'SchedulerPreQueueingHints',
+    'ShardedListAndWatch',
+    'WatchListClientConcurrentDecoding',
+    'WindowsCPUAndMemoryAffinity',
+  ],
+};
+
 /** Works as in Kubernetes. Each gate has the test of its feature, or the source file if no test is about it alone. */
 export const WORKING_GATES: Readonly<Record<string, string>> = {
   AllowServiceExternalIPs: 'test/network/service-rules.test.ts',
+  AtomicWriteVolumeUserFields: 'test/kubelet/volumes/file-users.test.ts',
   AuthorizePodWebsocketUpgradeCreatePermission: 'src/server/apiserver/upgrades.ts',
   ClearingNominatedNodeNameAfterBinding: 'src/server/registry/binding.ts',
   ClusterTrustBundle: 'test/server/registry/trust-bundles.test.ts',
@@ -91,13 +117,17 @@ export const REFUSED_GATES: readonly string[] = [
   'DRAConsumableCapacity',
   'DRADeviceBindingConditions',
   'DRAExtendedResource',
+  'DRAFractionalCapacityRange',
+  'DRAListTypeAttributes',
   'InPlacePodLevelResourcesVerticalScaling',
   'InPlacePodVerticalScalingInitContainers',
+  'InPlacePodVerticalScalingMemoryBackedVolumes',
   'MultiCIDRServiceAllocator',
   'MutableCSINodeAllocatableCount',
   'NodeLogQuery',
   'PodCertificateRequest',
   'RestartAllContainersOnContainerExits',
+  'ShardedListAndWatch',
   'StorageCapacityScoring',
   'SupplementalGroupsPolicy',
   'VolumeAttributesClass',
@@ -108,7 +138,9 @@ export const ABSENT_GATES: readonly string[] = [
   'AllowParsingUserUIDFromCertAuth',
   'APIResponseCompression',
   'APIServerIdentity',
+  'ContainerStopSignals',
   'CRDObservedGenerationTracking',
+  'InPlacePodVerticalScalingSchedulerPreemption',
   'KubeletInUserNamespace',
   'KubeletPodResourcesDynamicResources',
   'KubeletPSI',
@@ -129,14 +161,14 @@ export const ABSENT_GATES: readonly string[] = [
 export const INAPPLICABLE_GATES: Readonly<Record<string, string>> = {
   'It is a part of client-go, and works in the client': `
     AtomicFIFO ClientsAllowCARotation ClientsAllowTLSCacheGC InformerResourceVersion InOrderInformers InOrderInformersBatchProcess
-    UnlockWhileProcessingFIFO WatchListClient`,
+    UnlockWhileProcessingFIFO WatchListClient WatchListClientConcurrentDecoding`,
   "It enables a flag or a settings file of Kubernetes' own programs. Kontiki refuses a setting that it does not know": `
     CPUManagerPolicyBetaOptions CPUManagerPolicyOptions CustomCPUCFSQuotaPeriod DisableCPUQuotaWithExclusiveCPUs
     DRASchedulerFilterTimeout ExternalServiceAccountTokenSigner GracefulNodeShutdownBasedOnPodPriority ImageMaximumGCAge
     KubeletCrashLoopBackOffMax KubeletTracing KubeProxyIPVS ManifestBasedAdmissionControlConfig MemoryQoS NFTablesProxyMode NodeSwap
     ReloadKubeletClientCAFile ReloadKubeletServerCertificateFile RotateKubeletServerCertificate
     StructuredAuthenticationConfigurationEgressSelector StructuredAuthenticationConfigurationJWKSMetrics SystemdWatchdog
-    TopologyManagerPolicyBetaOptions TopologyManagerPolicyOptions`,
+    TopologyManagerPolicyBetaOptions TopologyManagerPolicyOptions KubeProxyNFTablesLocalhostNodePorts`,
   "It changes how Kubernetes' own programs work inside": `
     ConcurrentWatchObjectDecode DeclarativeValidation DeclarativeValidationBeta DetectCacheInconsistency DisableAllocatorDualWrite
     EtcdRangeStream ExtendWebSocketsToKubelet HPAOptimizedSelectorStore HugepageAwareEviction KubeletCgroupDriverFromCRI
@@ -145,8 +177,9 @@ export const INAPPLICABLE_GATES: Readonly<Record<string, string>> = {
     StaleControllerConsistencyDaemonSet StaleControllerConsistencyHPA StaleControllerConsistencyJob
     StaleControllerConsistencyReplicaSet StaleControllerConsistencyStatefulSet StatefulSetSemanticRevisionComparison
     StorageNamespaceIndex UnauthenticatedHTTP2DOSMitigation UnknownVersionInteroperabilityProxy
-    WatchCacheInitializationPostStartHook WebhookRoundTripLoadBalancing`,
+    WatchCacheInitializationPostStartHook WebhookRoundTripLoadBalancing
+    AllocatorPoolBufferCap ConsistentGetFromCache CRIListStreaming OpenAPIV2LazyBuild SchedulerPreQueueingHints`,
   'It removes something old, on which no client depends': `
     AggregatedDiscoveryRemoveBetaType DisableNodeKubeProxyVersion KubeletPodResourcesListUseActivePods ServiceCIDRStatusFieldWiping`,
-  'It is for Windows': 'WindowsGracefulNodeShutdown WinDSR WinOverlay',
+  'It is for Windows': 'WindowsCPUAndMemoryAffinity WindowsGracefulNodeShutdown WinDSR WinOverlay',
 };

@@ -17,6 +17,12 @@ const EXTENSION_PACKAGES = [
 ];
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
 
+/**
+ * For builds against the libraries of the Kubernetes that we serve. They need this Go, which an older one fetches as a
+ * module. With the test runner's other settings, Go would compile on only one core.
+ */
+export const KUBERNETES_GO_ENV = { ...process.env, GOTOOLCHAIN: 'go1.27.3', GOMAXPROCS: '', GOGC: '', GOMEMLIMIT: '' };
+
 /** Builds and runs ./program against the newest patch release of `version`, such as `1.37`. */
 export async function askGoTypes(version: string): Promise<GoTypes> {
   const cwd = folderOf(version);
@@ -41,8 +47,7 @@ export async function decodeWithGoTypes(version: string, objects: readonly Uint8
 const folderOf = (version: string): string => join(import.meta.dirname, '../../../.cache/go-types', version);
 
 export async function runGo(cwd: string, args: readonly string[], input = ''): Promise<string> {
-  // With the test runner's settings, Go would compile on only one core.
-  const env = { ...process.env, GOMAXPROCS: '', GOGC: '', GOMEMLIMIT: '', GOFLAGS: '-mod=mod -buildvcs=false' };
+  const env = { ...KUBERNETES_GO_ENV, GOFLAGS: '-mod=mod -buildvcs=false' };
   const running = promisify(execFile)('go', args, { cwd, env, maxBuffer: OUTPUT_BYTES_MAX });
   running.child.stdin?.end(input);
   return (await running).stdout;

@@ -15,7 +15,8 @@ export type TypeDifference =
 /** The differences that are meant, by the beginning of their description, each with its reason. */
 export const EXPLAINED_DIFFERENCES: Readonly<Record<string, string>> = {
   'changed  apiextensions.v1.JSONSchemaProps.items:': 'a schema or a list of them; src/api/decode.ts reads both',
-  'removed  core.v1.NodeAllocatableResourceClaimStatus.resources': 'an alpha field of 1.36, which objects may have',
+  'removed  core.v1.PodStatus.nodeAllocatableResourceClaimStatuses': 'an alpha field of 1.36, which objects may have',
+  'removed  core.v1.PodStatus.volumeHealth': 'an alpha field of 1.37, which its clients may send',
   'removed  resource.v1.Device.nodeAllocatableResourceMappings': 'an alpha field of 1.36, which objects may have',
 };
 

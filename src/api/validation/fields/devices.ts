@@ -6,6 +6,7 @@ import { dns1123SubdomainErrors, qualifiedNameErrors } from '../../names.ts';
 import type {
   DeviceClaim,
   DeviceRequest,
+  DeviceTaintSelector,
   DeviceToleration,
   ExactDeviceRequest,
   ResourceClaim,
@@ -164,13 +165,24 @@ export const DEVICE_FIELD_RULES: FieldRuleTable = {
   'resource.v1.DeviceTaintRule': { always: { spec: [CHECK_EVEN_IF_EMPTY] } },
   'resource.v1.DeviceTaintRuleSpec': { always: { taint: [CHECK_EVEN_IF_EMPTY] } },
   'resource.v1.DeviceTaintSelector': {
-    always: { driver: [CHECK_EMPTY_STRING, checkDriverName], device: [CHECK_EMPTY_STRING, checkDnsLabel] },
+    always: {
+      driver: [CHECK_EMPTY_STRING, checkDriverName],
+      device: [CHECK_EMPTY_STRING, checkDnsLabel],
+      all: [trueOrUnset],
+      whole: [allOrSomeDevices],
+    },
   },
   'resource.v1.CounterSet': { external: { name: [FIELD_REQUIRED, checkDnsLabel], counters: [FIELD_REQUIRED] } },
   'resource.v1.DeviceCounterConsumption': {
     external: { counterSet: [CHECK_EVEN_IF_EMPTY, checkNotEmpty, checkDnsLabel], counters: [FIELD_REQUIRED] },
   },
 };
+
+function allOrSomeDevices(causes: ValidationCauses, field: string, selector: DeviceTaintSelector): void {
+  const { all, driver, pool, device } = selector;
+  if (all === true && (driver ?? pool ?? device) !== undefined)
+    causes.invalid(`${field}.all`, all, 'must not be combined with `driver`, `pool` or `device`');
+}
 
 function countOfMode(causes: ValidationCauses, field: string, count: number, { parent }: CheckContext): void {
   const { allocationMode } = parent as ExactDeviceRequest;

@@ -12,6 +12,7 @@ import type { ValidationCauses } from '../causes.ts';
 
 const GROUPS = ['containers', 'initContainers'] as const;
 const RESIZABLE = ['cpu', 'memory'];
+const EMPTY_DIR = 'io.k8s.api.core.v1.EmptyDirVolumeSource';
 const RESOURCES = 'io.k8s.api.core.v1.ResourceRequirements';
 
 export function validatePodResize(causes: ValidationCauses, updated: Pod, current: Pod): void {
@@ -28,6 +29,9 @@ export function validatePodResize(causes: ValidationCauses, updated: Pod, curren
       'spec.resources',
       "a Pod's own resources cannot be resized in place; resize its containers, or replace the Pod",
     );
+  for (const [index, { emptyDir }] of (updated.spec?.volumes ?? []).entries())
+    if (!isSemanticallyEqual(EMPTY_DIR, emptyDir ?? {}, current.spec?.volumes?.[index]?.emptyDir ?? {}))
+      causes.forbidden(`spec.volumes[${index}].emptyDir`, 'a volume cannot be resized in place; replace the Pod');
   for (const group of GROUPS) {
     for (const [index, container] of (updated.spec?.[group] ?? []).entries()) {
       const old = current.spec?.[group]?.[index];
@@ -66,12 +70,17 @@ function isSupported({ status }: Pod): boolean {
 
 /**
  * Returns the stored spec with all resources and resize policies taken from the requested spec. That includes the Pod's own
- * resources, so that validation sees a change of them and refuses it.
+ * resources and its volumes in memory, so that validation sees a change of them and refuses it.
  */
 export function applyResizeToPodSpec(current: Pod['spec'], wanted: Pod['spec']): Pod['spec'] {
   const spec = { containers: [], ...current };
   if (wanted?.resources === undefined) delete spec.resources;
   else spec.resources = wanted.resources;
+  if (spec.volumes !== undefined)
+    spec.volumes = spec.volumes.map((volume) => {
+      const emptyDir = wanted?.volumes?.find(({ name }) => name === volume.name)?.emptyDir;
+      return volume.emptyDir?.medium === 'Memory' && emptyDir !== undefined ? { ...volume, emptyDir } : volume;
+    });
   for (const group of GROUPS) {
     const list = spec[group];
     if (list === undefined) continue;

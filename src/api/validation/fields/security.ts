@@ -18,7 +18,7 @@ import {
   type TypeRules,
 } from './checks.ts';
 
-const id = mustBeBetween(0, 2 ** 31 - 1);
+export const checkUnixId = mustBeBetween(0, 2 ** 31 - 1);
 const PROFILE: TypeRules = { external: { type: [FIELD_REQUIRED, checkEnumValue], whole: [localProfile] } };
 const LINUX_ONLY_FIELDS =
   'appArmorProfile seLinuxOptions seccompProfile fsGroup fsGroupChangePolicy sysctls runAsUser runAsGroup supplementalGroups supplementalGroupsPolicy seLinuxChangePolicy capabilities readOnlyRootFilesystem privileged allowPrivilegeEscalation procMount'.split(
@@ -29,15 +29,15 @@ export const SECURITY_FIELD_RULES: FieldRuleTable = {
   'core.v1.PodSecurityContext': {
     always: { sysctls: [mustBeUniqueBy('name')] },
     external: {
-      'runAsUser runAsGroup fsGroup': [id],
-      supplementalGroups: [checkEachItem(id)],
+      'runAsUser runAsGroup fsGroup': [checkUnixId],
+      supplementalGroups: [checkEachItem(checkUnixId)],
       'fsGroupChangePolicy supplementalGroupsPolicy': [checkEnumValue],
       seLinuxChangePolicy: [mustBeOneOf('MountOption', 'Recursive')],
     },
   },
   'core.v1.Sysctl': { always: { name: [FIELD_REQUIRED, makeStringFieldCheck(sysctlNameErrors)] } },
   'core.v1.SecurityContext': {
-    external: { 'runAsUser runAsGroup': [id], procMount: [checkEnumValue], whole: [escalation] },
+    external: { 'runAsUser runAsGroup': [checkUnixId], procMount: [checkEnumValue], whole: [escalation] },
   },
   'core.v1.WindowsSecurityContextOptions': {
     external: {

@@ -25,6 +25,7 @@ import {
   type TypeRules,
 } from './checks.ts';
 import { checkDownwardFileSource } from './downward.ts';
+import { checkUnixId } from './security.ts';
 
 const iqn = mustSatisfy(
   (name: string) => /^(?:iqn\.\d{4}-\d\d\.[a-z\d.-]+:[^,;*&$|\s]+|eui\.[a-z\d]{16}|naa\.[a-z\d]{32})$/i.test(name),
@@ -50,7 +51,8 @@ const fileMode = mustSatisfy(
   (mode: number) => mode >= 0 && mode <= 0o777,
   'must be a number between 0 and 0777 (octal), both inclusive',
 );
-const FILE: FieldRules = { path: [FIELD_REQUIRED, filePath], mode: [fileMode] };
+const FILE: FieldRules = { path: [FIELD_REQUIRED, filePath], mode: [fileMode], user: [checkUnixId] };
+const FILE_DEFAULTS: FieldRules = { defaultMode: [fileMode], defaultUser: [checkUnixId] };
 const DOWNWARD_ITEMS = [SKIP_TYPE_RULES, downwardItems];
 
 export const checkTokenLifetime = mustSatisfy(
@@ -71,13 +73,18 @@ export const VOLUME_FIELD_RULES: FieldRuleTable = {
     external: { type: [checkEnumValue] },
   },
   'core.v1.PersistentVolumeClaimVolumeSource': { always: { claimName: [FIELD_REQUIRED] } },
-  'core.v1.SecretVolumeSource': { always: { secretName: [FIELD_REQUIRED], defaultMode: [fileMode] } },
-  'core.v1.ConfigMapVolumeSource': { always: { name: [FIELD_REQUIRED], defaultMode: [fileMode] } },
-  'core.v1.DownwardAPIVolumeSource': { always: { items: DOWNWARD_ITEMS, defaultMode: [fileMode] } },
-  'core.v1.ProjectedVolumeSource': { always: { defaultMode: [fileMode] }, external: { whole: [distinctPaths] } },
+  'core.v1.SecretVolumeSource': { always: { secretName: [FIELD_REQUIRED], ...FILE_DEFAULTS } },
+  'core.v1.ConfigMapVolumeSource': { always: { name: [FIELD_REQUIRED], ...FILE_DEFAULTS } },
+  'core.v1.DownwardAPIVolumeSource': { always: { items: DOWNWARD_ITEMS, ...FILE_DEFAULTS } },
+  'core.v1.ProjectedVolumeSource': { always: { ...FILE_DEFAULTS }, external: { whole: [distinctPaths] } },
   'core.v1.VolumeProjection': { always: { whole: [oneProjection] } },
   'core.v1.ClusterTrustBundleProjection': {
-    always: { signerName: [validateSignerName], path: [FIELD_REQUIRED, filePath], whole: [nameOrSigner] },
+    always: {
+      signerName: [validateSignerName],
+      path: [FIELD_REQUIRED, filePath],
+      user: [checkUnixId],
+      whole: [nameOrSigner],
+    },
   },
   'core.v1.SecretProjection': { always: { name: [FIELD_REQUIRED] } },
   'core.v1.ConfigMapProjection': { always: { name: [FIELD_REQUIRED] } },
@@ -89,6 +96,7 @@ export const VOLUME_FIELD_RULES: FieldRuleTable = {
         mustBeAtMost(2 ** 32, 'may not specify a duration larger than 2^32 seconds'),
       ],
       path: [FIELD_REQUIRED, filePath],
+      user: [checkUnixId],
     },
   },
   'core.v1.KeyToPath': { always: { key: [FIELD_REQUIRED], ...FILE } },

@@ -2,7 +2,7 @@
  * Handles POST serviceaccounts/NAME/token: issues a token for a ServiceAccount, optionally bound to a Pod, Node or
  * Secret.
  */
-import { DISABLED_FIELD_SEARCH } from '#src/api/versions/disabled-fields.ts';
+import { deleteDisabledFields } from '#src/api/versions/disabled-fields.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
@@ -100,10 +100,7 @@ function prepared({ namespace, name, request }: AskedToken): TokenRequestObject 
     ),
   ];
   if (causes.length > 0) throw invalidObjectError(TYPE, name, causes);
-  for (const { parent, name: field } of DISABLED_FIELD_SEARCH.find('io.k8s.api.authentication.v1.TokenRequest', {
-    spec,
-  }))
-    delete parent[field];
+  deleteDisabledFields('io.k8s.api.authentication.v1.TokenRequest', { spec });
   const audiences = spec?.audiences ?? [];
   return {
     kind: 'TokenRequest',

@@ -105,6 +105,11 @@ func describe(goType reflect.Type) string {
 		return leaf
 	}
 	name := strings.ReplaceAll(strings.Replace(goType.PkgPath(), "k8s.io", "io.k8s", 1), "/", ".") + "." + goType.Name()
+	// A type keeps its name when it moves to another module, as those of CRDs did. A struct that has no such method of its
+	// own may have that of an embedded one.
+	if model, ok := reflect.New(goType).Interface().(interface{ OpenAPIModelName() string }); ok && strings.HasSuffix(model.OpenAPIModelName(), "."+goType.Name()) {
+		name = model.OpenAPIModelName()
+	}
 	if _, ok := structs[name]; ok {
 		return name
 	}
