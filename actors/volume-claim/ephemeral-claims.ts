@@ -2,11 +2,11 @@
  * The controller for generic ephemeral volumes. Each such volume gets a claim that its Pod owns and that is deleted
  * with the Pod.
  */
+import { buildEphemeralClaim } from '#src/api/ephemeral-claim.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type ControlLoop, createKeyedLoop } from '#actors/controllers/control-loop.ts';
 import { BY_NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
 import { BATCH_WRITES_MAX } from '#actors/controllers/write-batches.ts';
-import { controllerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
@@ -39,7 +39,7 @@ export function createEphemeralVolumeController(context: ControllerContext): Con
       const there = claimOf(pod, volume);
       const message = there && foreignEphemeralClaimError(pod, there);
       if (message === undefined) {
-        const object = claimFor(pod, volume);
+        const object = buildEphemeralClaim(pod, volume);
         const namespace = pod.metadata.namespace ?? '';
         await write(term, { verb: 'create', resource: VOLUME_CLAIMS, namespace, object });
       } else {
@@ -71,20 +71,4 @@ export function createEphemeralVolumeController(context: ControllerContext): Con
       if (lackingOf(pod).length > 0) loop.enqueue(objectCacheKey(pod));
   });
   return loop;
-}
-
-function claimFor(pod: Pod, volume: Volume): PersistentVolumeClaim {
-  const { metadata, spec } = volume.ephemeral?.volumeClaimTemplate ?? {};
-  return {
-    apiVersion: 'v1',
-    kind: 'PersistentVolumeClaim',
-    metadata: {
-      name: ephemeralClaimName(pod, volume),
-      namespace: pod.metadata.namespace ?? '',
-      ...(metadata?.labels === undefined ? {} : { labels: metadata.labels }),
-      ...(metadata?.annotations === undefined ? {} : { annotations: metadata.annotations }),
-      ownerReferences: [controllerReference({ ...pod, apiVersion: 'v1', kind: 'Pod' })],
-    },
-    ...(spec === undefined ? {} : { spec }),
-  };
 }

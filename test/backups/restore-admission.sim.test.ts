@@ -5,6 +5,7 @@ import { findRestoreObstacles, type RestorabilityCheck } from '#src/backups/chec
 import { computeBackupCoverage } from '#src/backups/coverage.ts';
 import { recordedList } from '#src/backups/record.ts';
 import { restorableObjectsOf } from '#src/backups/restore/namespace.ts';
+import { listUnreadyWorkloads } from '#src/backups/restore/readiness.ts';
 import {
   planRestore,
   planRestoreUndo,
@@ -356,4 +357,54 @@ test('a long list of obstacles names the first ones, and counts the rest', (t) =
   )!;
   t.regex(text, /^(ns\d: x+…\n){5}and 2 more$/);
   t.true(text.length <= 1000);
+});
+
+const NEWER_IMAGE = { spec: { template: { spec: { containers: [{ name: 'c', image: 'app:2' }] } } } };
+
+for (const kind of ['Deployment', 'StatefulSet', 'DaemonSet'])
+  test(`the old Pods of a ${kind} do not make its restored template ready, and an undo replaces the stuck ones`, async (t) => {
+    const { world, saved } = await backedUp(workloadText(kind, 'web', podSpecText([])));
+    const { plane } = world;
+    const unready = () => plane.run(listUnreadyWorkloads(plane.admin, 'shop'));
+    await world.patch(kind, 'web', NEWER_IMAGE);
+    await plane.pass(8000);
+    t.deepEqual(await unready(), []);
+    const { accepts } = plane.kubelet;
+    plane.kubelet.accepts = (pod) =>
+      accepts(pod) && (pod.spec?.containers[0]?.image === 'app:2' || pod.metadata.deletionTimestamp !== undefined);
+    await plane.run((await plan(world, saved)).run(() => undefined));
+    for (const afterMs of [0, 8000]) {
+      await plane.pass(afterMs);
+      t.deepEqual(await unready(), [`${kind} web: 0 of 1 Pods are ready`]);
+    }
+    t.deepEqual(await run(world, await plane.run(planRestoreUndo(localOf(world)))), []);
+    t.deepEqual(await unready(), []);
+  });
+
+test('a refused template stops a restore if its rollout begins with a deletion', async (t) => {
+  const strategy = 'strategy: { rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } }';
+  const { world, saved } = await backedUp(workloadText('Deployment', 'web', podSpecText([]), strategy));
+  await world.patch('Deployment', 'web', NEWER_IMAGE);
+  await world.plane.pass(8000);
+  await world.forbid('CREATE', 'pods');
+  await t.throwsAsync(plan(world, saved), { message: /refuses the Pods of Deployment web/ });
+});
+
+test("the claim of a Pod's ephemeral volume is tried with the Pod", async (t) => {
+  const claim =
+    '{ spec: { storageClassName: replicated, accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } } }';
+  const spec = `{ containers: [{ name: c, image: app }], volumes: [{ name: tmp, ephemeral: { volumeClaimTemplate: ${claim} } }] }`;
+  const { world, saved } = await backedUp(workloadText('Deployment', 'web', spec));
+  t.is(await obstaclesOf(world, saved), '');
+  await world.forbid('CREATE', 'persistentvolumeclaims', 'object.metadata.name == "data"');
+  t.regex(await obstaclesOf(world, saved), /Pods of Deployment web: .*not here/);
+});
+
+test('a PriorityClass that the restore brings back is also there for its undo', async (t) => {
+  const { world, saved } = await backedUp(
+    '{ apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: { name: high }, value: 100 }',
+    workloadText('Deployment', 'db', podSpecText(['data'], 'priorityClassName: high')),
+  );
+  await world.delete('PriorityClass', 'high');
+  await t.notThrowsAsync(plan(world, saved));
 });

@@ -6,7 +6,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import { createPatientClient, createStallTimer } from './patience.ts';
-import { countReadyPods, describeUnreadyPod, isAwaitedPod, listUnreadyWorkloads } from './readiness.ts';
+import { countReadyPods, describeUnreadyPod, isAwaitedPod, measureReadiness } from './readiness.ts';
 import type { PendingPlanResponse, PlannedRestoreResponse, RestoreProgress } from './restore-requests.ts';
 import type { PreparedRestore } from './restore.ts';
 
@@ -106,9 +106,10 @@ export class PlannedRestores {
     const clock = this.#clock;
     const client = createPatientClient(this.#client, { clock, say: (line) => (progress.waiting = [line]) });
     for (const stalledMs = createStallTimer(clock); ; await pause(clock, POLL_MS)) {
-      const unready = await listUnreadyWorkloads(client, namespace);
+      const { unready, readyCount } = await measureReadiness(client, namespace);
       const { items: pods } = await client.list<Pod>(PODS, { namespace, isLean: true });
-      if (unready.length === 0 || stalledMs(countReadyPods(pods)) > READY_MS) return unready;
+      // A rollout advances without raising the number of ready Pods.
+      if (unready.length === 0 || stalledMs(countReadyPods(pods) + readyCount) > READY_MS) return unready;
       const lines = pods.filter(isAwaitedPod).map((pod) => `Pod ${pod.metadata.name}: ${describeUnreadyPod(pod)}`);
       progress.waiting = (lines.length === 0 ? unready : lines).slice(0, WAITING_MAX);
     }

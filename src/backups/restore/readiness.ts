@@ -8,29 +8,54 @@ import type { Client } from '#src/client/client.ts';
 
 const MESSAGE_LENGTH_MAX = 300;
 
+interface PodCounts {
+  ready: number | undefined;
+  outdated: number;
+  wanted: number | undefined;
+}
+
 /** Lists the workloads and Pods of a namespace that are not ready, with their replica counts. */
-export async function listUnreadyWorkloads(client: Client, namespace: string): Promise<string[]> {
+export const listUnreadyWorkloads = async (client: Client, namespace: string): Promise<string[]> =>
+  (await measureReadiness(client, namespace)).unready;
+
+/** Pods that a rollout has yet to replace do not count as ready: they say nothing about the restored template. */
+export async function measureReadiness(
+  client: Client,
+  namespace: string,
+): Promise<{ unready: string[]; readyCount: number }> {
   const listed = async <T extends KubeObject>(resource: ResourceRef): Promise<T[]> =>
     (await client.list<T>(resource, { namespace, isLean: true })).items;
   const unready: string[] = [];
-  const progress = (title: string, ready = 0, wanted = 1): void =>
-    void (ready < wanted && unready.push(`${title}: ${ready} of ${wanted} Pods are ready`));
-  for (const { metadata, spec, status = {} } of await listed<Deployment>(DEPLOYMENTS)) {
-    // Until its controller has seen a change, the status describes the previous Pods.
-    const isNew = status.observedGeneration === metadata.generation;
-    const ready = isNew ? Math.min(status.availableReplicas ?? 0, status.updatedReplicas ?? 0) : 0;
-    progress(`Deployment ${metadata.name}`, ready, spec?.replicas);
+  let readyCount = 0;
+  const count = (kind: string, { metadata, status }: Deployment | StatefulSet | DaemonSet, pods: PodCounts): void => {
+    const { ready = 0, outdated, wanted = 1 } = pods;
+    // Until its controller has seen a change, the status describes the previous Pods. It never says which are ready.
+    const certain = status?.observedGeneration === metadata.generation ? Math.max(0, ready - outdated) : 0;
+    readyCount += certain;
+    if (certain < wanted) unready.push(`${kind} ${metadata.name}: ${certain} of ${wanted} Pods are ready`);
+  };
+  for (const one of await listed<Deployment>(DEPLOYMENTS)) {
+    const { availableReplicas: ready, replicas = 0, updatedReplicas = 0 } = one.status ?? {};
+    count('Deployment', one, { ready, outdated: replicas - updatedReplicas, wanted: one.spec?.replicas });
   }
-  for (const { metadata, spec, status } of await listed<StatefulSet>(STATEFUL_SETS))
-    progress(`StatefulSet ${metadata.name}`, status?.readyReplicas, spec?.replicas);
-  for (const { metadata, status } of await listed<DaemonSet>(DAEMON_SETS))
-    progress(`DaemonSet ${metadata.name}`, status?.numberReady, status?.desiredNumberScheduled ?? 1);
+  for (const one of await listed<StatefulSet>(STATEFUL_SETS)) {
+    const { readyReplicas: ready, replicas = 0, updatedReplicas = 0 } = one.status ?? {};
+    const { type, rollingUpdate: { partition = 0 } = {} } = one.spec?.updateStrategy ?? {};
+    const outdated = type === 'OnDelete' ? 0 : Math.max(0, replicas - updatedReplicas - partition);
+    count('StatefulSet', one, { ready, outdated, wanted: one.spec?.replicas });
+  }
+  for (const one of await listed<DaemonSet>(DAEMON_SETS)) {
+    const { numberReady: ready, currentNumberScheduled = 0, updatedNumberScheduled = 0 } = one.status ?? {};
+    const outdated =
+      one.spec?.updateStrategy?.type === 'OnDelete' ? 0 : currentNumberScheduled - updatedNumberScheduled;
+    count('DaemonSet', one, { ready, outdated, wanted: one.status?.desiredNumberScheduled });
+  }
   for (const { metadata, status } of await listed<Pod>(PODS)) {
     const isAlone = (metadata.ownerReferences ?? []).length === 0;
     if (isAlone && status?.phase !== 'Succeeded' && !isConditionTrue(status?.conditions, 'Ready'))
       unready.push(`Pod ${metadata.name}: ${status?.phase ?? 'Pending'}`);
   }
-  return unready;
+  return { unready, readyCount };
 }
 
 export const isAwaitedPod = (pod: Pod): boolean =>

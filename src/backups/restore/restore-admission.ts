@@ -154,6 +154,7 @@ function trialsOf(step: RestoreStep, context: TrialContext): Trial[] {
     case 'dropUnused':
     case 'save':
     case 'own':
+    case 'replaceStuckPods':
     case 'finish':
     case 'forgetVolume':
     case 'forgetSaved':
@@ -240,7 +241,7 @@ export function withoutAddedReferences(pod: Pod, added: ReadonlySet<string>): Po
 }
 
 /** The API looks for an object of the same name only after admission, so AlreadyExists means that it was admitted. */
-const dryRunCreate = (client: Client, resource: ResourceRef, object: KubeObject): Promise<string | undefined> =>
+export const dryRunCreate = (client: Client, resource: ResourceRef, object: KubeObject): Promise<string | undefined> =>
   refusalOf(client.create(resource, object, { dryRun: true, isRestored: true }), 'AlreadyExists');
 
 /** Without `isRestored` the quotas and LimitRanges apply. So do stricter rules of validation, which are ignored here. */

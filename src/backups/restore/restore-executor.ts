@@ -7,6 +7,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { controllerOf, deepEqual, type KubeObject, type OwnerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { NAMESPACES, PERSISTENT_VOLUMES, PODS, type ResourceRef } from '#src/api/resources.ts';
 import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
@@ -22,6 +23,7 @@ import {
   restoreOntoLiveObject,
   type RestorableObject,
 } from './namespace.ts';
+import { isAwaitedPod } from './readiness.ts';
 import type { BackupVolumeContent } from './restore-claims.ts';
 import type { RestoreStep, RestoreTargetObject, RestoreVolumeDataStep } from './restore-steps.ts';
 import { markPreRestoreStateFinished, removePreRestoreStates } from './saved-states.ts';
@@ -237,6 +239,8 @@ class Executor {
         return await this.#editVolume(step.volume, (volume) => volumeAfterStep(step, volume, namespace));
       case 'resume':
         return await this.#attempt(step.target.title, () => this.#editTarget(step));
+      case 'replaceStuckPods':
+        return await this.#attempt(step.target.title, () => this.#replaceStuckPods(step));
       case 'finish':
         // Mark the saved state as finished only if nothing failed. After a failure the same restore is run again, and
         // `--undo` must still return to the state before the first run.
@@ -339,6 +343,19 @@ class Executor {
       if (set === undefined || set.metadata?.deletionTimestamp !== undefined) return [];
       if (observedGeneration < (set.metadata?.generation ?? 0)) return ['its controller has not seen the change'];
       return await this.#endPods((pod) => controllerOf(pod)?.uid === target.uid);
+    });
+  }
+
+  async #replaceStuckPods(step: Extract<RestoreStep, { type: 'replaceStuckPods' }>): Promise<void> {
+    const { kind, name, uid } = step.target;
+    const { client, namespace } = this.#of;
+    await waitUntilGone(this.#of, { step, failure: 'its rollout has not begun' }, async () => {
+      const { metadata, status } = await client.get<StatefulSet>(kind, name, { namespace });
+      if (status?.observedGeneration !== metadata.generation) return ['its controller has not seen the change'];
+      const isOutdated = (pod: Pod): boolean =>
+        pod.metadata.labels?.['controller-revision-hash'] !== status?.updateRevision;
+      await this.#endPods((pod) => controllerOf(pod)?.uid === uid && isAwaitedPod(pod) && isOutdated(pod));
+      return [];
     });
   }
 

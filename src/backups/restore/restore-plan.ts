@@ -7,7 +7,7 @@
  * Read next: restore-claims.ts (the volume of each claim), restore-steps.ts.
  */
 import { volumeIdentityOf } from '#src/api/local-path.ts';
-import { controllerOf, type KubeObject } from '#src/api/object.ts';
+import { controllerOf, deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { StatefulSet } from '#src/api/objects/workloads.ts';
@@ -92,6 +92,7 @@ export function planRestoreSteps(facts: RestorePlanInput): RestoreStep[] {
     ...writesOf(moves, deletions.disowned, stop.paused),
     ...volumes.release,
     ...resume,
+    ...moves.flatMap((move) => stuckPodStepsOf(move, stop.paused)),
   ];
   const isSaved = live !== undefined && work.some(isWritingRestoreStep);
   const last = isSaved ? facts.nextSave : interrupted?.last;
@@ -394,6 +395,16 @@ function writesOf(
       owns.push({ type: 'own', item });
   }
   return [...writes, ...owns];
+}
+
+function stuckPodStepsOf({ item, now }: Move, paused: ReadonlySet<string>): RestoreStep[] {
+  if (!item || !now || item.kind.group !== 'apps' || item.kind.resource !== 'statefulsets') return [];
+  const { template, updateStrategy } = (item.object as StatefulSet).spec ?? {};
+  const replacesAll = updateStrategy?.type === 'RollingUpdate' && !updateStrategy.rollingUpdate?.partition;
+  const isChanged = !deepEqual(template, (now.object as StatefulSet).spec?.template);
+  return replacesAll && isChanged && !paused.has(restoreObjectKey(now))
+    ? [{ type: 'replaceStuckPods', target: targetOf(now) }]
+    : [];
 }
 
 function missingDataOf(

@@ -94,6 +94,8 @@ export type RestoreStep =
   /** Restores the original reclaim policy of a volume that is in use again. */
   | { type: 'release'; volume: string }
   | { type: 'resume'; target: RestoreTargetObject }
+  /** Deletes a StatefulSet's unready Pods of an older template. Its controller would wait for them for ever. */
+  | { type: 'replaceStuckPods'; target: RestoreTargetObject }
   | { type: 'finish'; number: number }
   /** Releases a volume that a restore retained for `--undo`, so that its original reclaim policy applies. */
   | { type: 'forgetVolume'; claim: string; volume: string; policy: string }

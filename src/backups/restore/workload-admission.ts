@@ -7,11 +7,12 @@
  * Read next: workloads.ts, pod-limits.ts.
  */
 import { isApiError } from '#src/api/api-error.ts';
+import { buildEphemeralClaim } from '#src/api/ephemeral-claim.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { describeMissingPodSource } from '#src/api/pod-sources.ts';
-import { PODS } from '#src/api/resources.ts';
+import { PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Client } from '#src/client/client.ts';
 import {
@@ -29,7 +30,7 @@ import {
   podLimitsIn,
   withDefaultResources,
 } from './pod-limits.ts';
-import { addedTitleOf, type AdmissionRefusal, withoutAddedReferences } from './restore-admission.ts';
+import { addedTitleOf, type AdmissionRefusal, dryRunCreate, withoutAddedReferences } from './restore-admission.ts';
 import type { RestoreStep } from './restore-steps.ts';
 import {
   activePodsByWorkload,
@@ -78,7 +79,9 @@ export async function dryRunWorkloadPods(
   const outcome = outcomeOf(steps, today);
   const refusals = await findRefusedWorkloads(outcome, run);
   if (isUndo || outcome.stopped.size === 0 || refusals.some(({ stopsRestore }) => stopsRestore)) return refusals;
-  const undone = await findRefusedWorkloads({ objects: today, stopped: outcome.stopped, added: new Set() }, run);
+  // An undo leaves what the restore has added outside of the namespace.
+  const added = new Set(steps.filter(({ type }) => type === 'createAround').flatMap(addedTitleOf));
+  const undone = await findRefusedWorkloads({ objects: today, stopped: outcome.stopped, added }, run);
   // An object that is missing today may be the very reason for the restore.
   for (const { action, message, stopsRestore, lacksObject } of undone)
     if (stopsRestore)
@@ -188,7 +191,7 @@ async function tryWorkloads(
     if (typeof admitted === 'string') return admitted;
     // The answer has what webhooks add, but also the defaults of today's LimitRanges.
     const pod = hasSameRanges ? admitted : built;
-    return findLimitViolation(pod, limits) ?? pod;
+    return findLimitViolation(pod, limits) ?? (await dryRunEphemeralClaims(client, admitted, item.uid)) ?? pod;
   };
   const pods = activePodsByWorkload(live);
   const workloads: Workload[] = [];
@@ -229,4 +232,14 @@ async function dryRunPod(client: Client, pod: Pod): Promise<Pod | string> {
       name === undefined ? pod : await dryRunPod(client, { ...pod, metadata: { ...metadata, generateName } });
     return typeof renamed === 'string' ? pod : renamed;
   }
+}
+
+/** Returns why a claim that is created with the Pod is refused. `uid` stands for the Pod's. */
+async function dryRunEphemeralClaims(client: Client, pod: Pod, uid: string): Promise<string | undefined> {
+  const owner = { ...pod, metadata: { name: 'trial', ...pod.metadata, uid } };
+  for (const volume of pod.spec?.volumes ?? []) {
+    const message = volume.ephemeral && (await dryRunCreate(client, VOLUME_CLAIMS, buildEphemeralClaim(owner, volume)));
+    if (message !== undefined) return message;
+  }
+  return undefined;
 }

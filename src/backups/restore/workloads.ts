@@ -3,6 +3,7 @@ import { buildScheduledJob } from '#actors/cronjob/job.ts';
 import { buildDaemonPod } from '#actors/daemonset/pod.ts';
 import { buildJobPod } from '#actors/job/pod.ts';
 import { buildStatefulPod } from '#actors/statefulset/identity.ts';
+import { resolvePercent } from '#src/api/int-or-string.ts';
 import { controllerOf, controllerReference } from '#src/api/object.ts';
 import type { CronJob, Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -74,6 +75,13 @@ export function buildWorkloadPod({ kind, object, uid }: RestorableObject): Pod {
 
 /** Returns true if a new template makes the controller delete a Pod before it has created the successor. */
 export function deletesPodsToUpdate({ kind, object }: RestorableObject): boolean {
-  if (kind.resource === 'deployments') return (object as Deployment).spec?.strategy?.type === 'Recreate';
-  return (object as StatefulSet | DaemonSet).spec?.updateStrategy?.type === 'RollingUpdate';
+  if (kind.resource === 'deployments') {
+    const { strategy, replicas = 1 } = (object as Deployment).spec ?? {};
+    const { maxSurge = '25%', maxUnavailable = '25%' } = strategy?.rollingUpdate ?? {};
+    const mayLackPods = resolvePercent(maxUnavailable, replicas, 'down') !== 0;
+    return strategy?.type === 'Recreate' || mayLackPods || resolvePercent(maxSurge, replicas, 'up') === 0;
+  }
+  // Only a DaemonSet has maxSurge.
+  const { type, rollingUpdate } = (object as DaemonSet).spec?.updateStrategy ?? {};
+  return type === 'RollingUpdate' && resolvePercent(rollingUpdate?.maxSurge ?? 0, 1, 'up') === 0;
 }
