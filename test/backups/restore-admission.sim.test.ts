@@ -408,3 +408,12 @@ test('a PriorityClass that the restore brings back is also there for its undo', 
   await world.delete('PriorityClass', 'high');
   await t.notThrowsAsync(plan(world, saved));
 });
+
+test('a refusal of the ServiceAccount default counts only if somebody has changed it', async (t) => {
+  const { world, saved } = await backedUp();
+  await world.forbid('CREATE', 'serviceaccounts');
+  t.is(await obstaclesOf(world, saved), '');
+  t.deepEqual(await run(world, await plan(world, saved, { to: 'then' })), []);
+  await world.patch('ServiceAccount', 'default', { imagePullSecrets: [{ name: 'login' }] });
+  t.regex(await obstaclesOf(world, await world.backUp()), /creating ServiceAccount default/);
+});

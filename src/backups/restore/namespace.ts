@@ -179,6 +179,17 @@ export function restorableKinds(kinds: readonly ApiKind[]): ApiKind[] {
   return [...chosen.values()];
 }
 
+/** Returns true for the ServiceAccount `default` as its controller creates it, which a policy may allow to nobody else. */
+export function isUntouchedDefaultAccount({ title, object }: RestorableObject): boolean {
+  const {
+    apiVersion: _version,
+    kind: _kind,
+    metadata: { labels, annotations },
+    ...fields
+  } = object;
+  return title === 'ServiceAccount default' && Object.keys({ ...fields, ...labels, ...annotations }).length === 0;
+}
+
 function isMadeByOthers({ kind, object }: ObjectWithKind, withSelector: ReadonlySet<string>): boolean {
   const { name = '', labels = {}, annotations = {} } = object.metadata ?? {};
   if (TRANSIENT.has(kind.resource) || TRANSIENT.has(`${kind.resource}.${kind.group}`)) return true;

@@ -21,6 +21,7 @@ import { retryOnConflict } from '#src/client/conflicts.ts';
 import {
   formatStoredObjectTitle,
   isPodItem,
+  isUntouchedDefaultAccount,
   isVolumeClaimItem,
   type RestorableObject,
   restoreOntoLiveObject,
@@ -219,6 +220,7 @@ export async function dryRunRestoredObject(
   added: ReadonlySet<string> = new Set(),
 ): Promise<string | undefined> {
   const { kind, object } = item;
+  if (isUntouchedDefaultAccount(item)) return undefined;
   // The restore adds the definition of this kind, so no rule about it can be tried yet.
   if (!client.kinds().some((one) => one.apiVersion === kind.apiVersion && one.kind === kind.kind)) return undefined;
   return await dryRunCreate(client, kind, isPodItem(item) ? withoutAddedReferences(object as Pod, added) : object);

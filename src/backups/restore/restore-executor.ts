@@ -19,6 +19,7 @@ import { retryOnConflict } from '#src/client/conflicts.ts';
 import {
   isVolumeClaimItem,
   isPodItem,
+  isUntouchedDefaultAccount,
   formatStoredObjectTitle,
   restoreOntoLiveObject,
   type RestorableObject,
@@ -435,6 +436,7 @@ class Executor {
       // A controller may have created the object first, as with the ServiceAccount `default` or an operator's Pods.
       if (isApiError(error, 'AlreadyExists'))
         return isPodItem(item) && item.owners.length > 0 ? undefined : await this.#update(item);
+      if (isApiError(error) && isUntouchedDefaultAccount(item)) return;
       const { spec } = object as { spec?: { ports?: { nodePort?: number }[] } };
       if (
         kind.resource !== 'services' ||

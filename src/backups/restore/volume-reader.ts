@@ -26,6 +26,8 @@ import {
 } from '../format/volumes.ts';
 
 const PARTIAL_ADVICE = '--partial restores the rest';
+/** A share that times out gives the same error as a bad sector, so an intact file can be marked as damaged. */
+const VERIFY_ADVICE = "if the place had a passing fault, 'kontiki backup verify' reads them again";
 
 export interface VolumeRestoreSource extends BackupLocation {
   /** If true, a volume is restored although some of its blocks are lost. */
@@ -79,7 +81,8 @@ export async function findVolumeBackupContent(
   ].flatMap((gap) => gap || []);
   if (gaps.length === 0) return content;
   const text = gaps.join(', and ');
-  return { ...content, gaps: text, ...(of.isPartial !== true && { damage: `${text}; ${PARTIAL_ADVICE}` }) };
+  const advice = absent.length > 0 ? `${VERIFY_ADVICE}; ${PARTIAL_ADVICE}` : PARTIAL_ADVICE;
+  return { ...content, gaps: text, ...(of.isPartial !== true && { damage: `${text}; ${advice}` }) };
 }
 
 export interface VolumeFillContext {
