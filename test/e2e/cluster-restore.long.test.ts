@@ -153,6 +153,7 @@ needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefine
 
       // Simulate a restore that was interrupted while it built the data directory.
       mkdirSync(pathIn(lab, 'a/consensus'), { recursive: true });
+      await lab.exec('touch', pathIn(lab, 'a/consensus/unfinished'));
       t.regex((await lab.tool(...restore)).stderr, /is not empty, and a restore never overwrites a node/);
       await lab.exec('touch', pathIn(lab, 'a/restored-from'));
 
