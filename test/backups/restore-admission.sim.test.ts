@@ -5,7 +5,7 @@ import { findRestoreObstacles, type RestorabilityCheck } from '#src/backups/chec
 import { computeBackupCoverage } from '#src/backups/coverage.ts';
 import { recordedList } from '#src/backups/record.ts';
 import { restorableObjectsOf } from '#src/backups/restore/namespace.ts';
-import { listUnreadyWorkloads } from '#src/backups/restore/readiness.ts';
+import { listUnreadyWorkloads, measureReadiness } from '#src/backups/restore/readiness.ts';
 import {
   planRestore,
   planRestoreUndo,
@@ -416,4 +416,50 @@ test('a refusal of the ServiceAccount default counts only if somebody has change
   t.deepEqual(await run(world, await plan(world, saved, { to: 'then' })), []);
   await world.patch('ServiceAccount', 'default', { imagePullSecrets: [{ name: 'login' }] });
   t.regex(await obstaclesOf(world, await world.backUp()), /creating ServiceAccount default/);
+});
+
+test('the plan names a paused Deployment, variables that stay, and a rollout without room', async (t) => {
+  const spec = '{ containers: [{ name: c, image: app, envFrom: [{ configMapRef: { name: mode } }] }] }';
+  const { world, saved } = await backedUp(
+    mapText('mode'),
+    workloadText('Deployment', 'web', podSpecText([])),
+    workloadText('Deployment', 'api', spec),
+    workloadText('Deployment', 'held', podSpecText([]), 'paused: true, replicas: 0'),
+  );
+  await world.patch('ConfigMap', 'mode', { data: { mode: 'bad' } });
+  for (const name of ['web', 'held']) await world.patch('Deployment', name, NEWER_IMAGE);
+  await world.plane.pass(8000);
+  await world.apply(QUOTA.replace('requests.storage: 1Mi', "pods: '2'"));
+  t.regex(
+    (await plan(world, saved, { keepsNew: true })).plan.notes.join('\n'),
+    /Deployment web: exceeded quota.*\nDeployment held is paused.*\nDeployment api keeps .* ConfigMap mode/,
+  );
+});
+
+test("a ReplicaSet is waited for, but not a paused Deployment's next template or a Pod that had ended", async (t) => {
+  const { world } = await backedUp(workloadText('Deployment', 'web', podSpecText([])));
+  const { plane } = world;
+  await world.patch('Deployment', 'web', { spec: { ...NEWER_IMAGE.spec, paused: true } });
+  plane.kubelet.readyAfterMs = undefined;
+  await world.apply(workloadText('ReplicaSet', 'bare', podSpecText([])));
+  await world.apply(`{ apiVersion: v1, kind: Pod, metadata: { name: old }, spec: ${podSpecText([])} }`);
+  await plane.pass(5000);
+  const ended = new Set((await world.list('Pod')).map(({ metadata }) => metadata?.uid));
+  t.deepEqual((await plane.run(measureReadiness(plane.admin, 'shop', ended))).unready, [
+    'ReplicaSet bare: 0 of 1 Pods are ready',
+  ]);
+});
+
+test("a restore replaces a StatefulSet's broken Pod above its partition", async (t) => {
+  const canary = 'replicas: 2, updateStrategy: { rollingUpdate: { partition: 1 } }';
+  const { world, saved } = await backedUp(workloadText('StatefulSet', 'web', podSpecText([]), canary));
+  const { plane } = world;
+  const { accepts } = plane.kubelet;
+  plane.kubelet.accepts = (pod) =>
+    accepts(pod) && (pod.spec?.containers[0]?.image === 'app:1' || pod.metadata.deletionTimestamp !== undefined);
+  await world.patch('StatefulSet', 'web', NEWER_IMAGE);
+  await plane.pass(8000);
+  t.deepEqual(await plane.run(listUnreadyWorkloads(plane.admin, 'shop')), ['StatefulSet web: 1 of 2 Pods are ready']);
+  await run(world, await plan(world, saved));
+  t.deepEqual(await plane.run(listUnreadyWorkloads(plane.admin, 'shop')), []);
 });

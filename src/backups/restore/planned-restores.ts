@@ -1,5 +1,6 @@
 /** The namespace restores that this node has planned. Each is planned, then runs, and then has ended or failed. */
 import type { Pod } from '#src/api/objects/pod.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { PODS } from '#src/api/resources.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -94,19 +95,26 @@ export class PlannedRestores {
   async #execute(restore: PreparedRestore, progress: RestoreProgress): Promise<void> {
     const beganMs = this.#clock.monotonicMs();
     const say = (step: string): void => void (progress.steps.length < STEPS_MAX && progress.steps.push(step));
+    const client = createPatientClient(this.#client, { clock: this.#clock, say });
+    const { items } = await client.list<Pod>(PODS, { namespace: restore.plan.to, isLean: true });
+    const ended = new Set(items.filter(isPodTerminal).map(({ metadata }) => metadata.uid));
     let unready: string[] = [];
     const troubles = await restore.run(say, async () => {
       progress.steps.push('waits for the Pods');
-      unready = await this.#untilReady(restore.plan.to, progress);
+      unready = await this.#untilReady(restore.plan.to, progress, ended);
     });
     progress.end = { troubles, unready, ms: Math.round(this.#clock.monotonicMs() - beganMs) };
   }
 
-  async #untilReady(namespace: string, progress: RestoreProgress): Promise<string[]> {
+  async #untilReady(
+    namespace: string,
+    progress: RestoreProgress,
+    ended: ReadonlySet<string | undefined>,
+  ): Promise<string[]> {
     const clock = this.#clock;
     const client = createPatientClient(this.#client, { clock, say: (line) => (progress.waiting = [line]) });
     for (const stalledMs = createStallTimer(clock); ; await pause(clock, POLL_MS)) {
-      const { unready, readyCount } = await measureReadiness(client, namespace);
+      const { unready, readyCount } = await measureReadiness(client, namespace, ended);
       const { items: pods } = await client.list<Pod>(PODS, { namespace, isLean: true });
       // A rollout advances without raising the number of ready Pods.
       if (unready.length === 0 || stalledMs(countReadyPods(pods) + readyCount) > READY_MS) return unready;

@@ -1,12 +1,16 @@
 /** Checks whether restored workloads are ready. */
-import { findCondition, isConditionTrue, type KubeObject } from '#src/api/object.ts';
+import { controllerOf, findCondition, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { DaemonSet, Deployment, StatefulSet } from '#src/api/objects/workloads.ts';
+import type { DaemonSet, Deployment, ReplicaSet, StatefulSet } from '#src/api/objects/workloads.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
-import { DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, type ResourceRef } from '#src/api/resources.ts';
+import { DAEMON_SETS, DEPLOYMENTS, PODS, REPLICA_SETS, STATEFUL_SETS, type ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 
 const MESSAGE_LENGTH_MAX = 300;
+const WITHOUT_ROLLOUTS = {
+  ReplicaSet: REPLICA_SETS,
+  ReplicationController: { ...PODS, resource: 'replicationcontrollers' },
+};
 
 interface PodCounts {
   ready: number | undefined;
@@ -22,12 +26,18 @@ export const listUnreadyWorkloads = async (client: Client, namespace: string): P
 export async function measureReadiness(
   client: Client,
   namespace: string,
+  /** The uids of the Pods that had ended before the restore. */
+  ended: ReadonlySet<string | undefined> = new Set(),
 ): Promise<{ unready: string[]; readyCount: number }> {
   const listed = async <T extends KubeObject>(resource: ResourceRef): Promise<T[]> =>
     (await client.list<T>(resource, { namespace, isLean: true })).items;
   const unready: string[] = [];
   let readyCount = 0;
-  const count = (kind: string, { metadata, status }: Deployment | StatefulSet | DaemonSet, pods: PodCounts): void => {
+  const count = (
+    kind: string,
+    { metadata, status }: Deployment | ReplicaSet | StatefulSet | DaemonSet,
+    pods: PodCounts,
+  ): void => {
     const { ready = 0, outdated, wanted = 1 } = pods;
     // Until its controller has seen a change, the status describes the previous Pods. It never says which are ready.
     const certain = status?.observedGeneration === metadata.generation ? Math.max(0, ready - outdated) : 0;
@@ -36,8 +46,14 @@ export async function measureReadiness(
   };
   for (const one of await listed<Deployment>(DEPLOYMENTS)) {
     const { availableReplicas: ready, replicas = 0, updatedReplicas = 0 } = one.status ?? {};
-    count('Deployment', one, { ready, outdated: replicas - updatedReplicas, wanted: one.spec?.replicas });
+    const { paused, replicas: wanted } = one.spec ?? {};
+    if (paused === true) count('paused Deployment', one, { ready, outdated: 0, wanted });
+    else count('Deployment', one, { ready, outdated: replicas - updatedReplicas, wanted });
   }
+  for (const [kind, resource] of Object.entries(WITHOUT_ROLLOUTS))
+    for (const one of await listed<ReplicaSet>(resource))
+      if (controllerOf(one)?.kind !== 'Deployment')
+        count(kind, one, { ready: one.status?.readyReplicas, outdated: 0, wanted: one.spec?.replicas });
   for (const one of await listed<StatefulSet>(STATEFUL_SETS)) {
     const { readyReplicas: ready, replicas = 0, updatedReplicas = 0 } = one.status ?? {};
     const { type, rollingUpdate: { partition = 0 } = {} } = one.spec?.updateStrategy ?? {};
@@ -51,7 +67,7 @@ export async function measureReadiness(
     count('DaemonSet', one, { ready, outdated, wanted: one.status?.desiredNumberScheduled });
   }
   for (const { metadata, status } of await listed<Pod>(PODS)) {
-    const isAlone = (metadata.ownerReferences ?? []).length === 0;
+    const isAlone = (metadata.ownerReferences ?? []).length === 0 && !ended.has(metadata.uid);
     if (isAlone && status?.phase !== 'Succeeded' && !isConditionTrue(status?.conditions, 'Ready'))
       unready.push(`Pod ${metadata.name}: ${status?.phase ?? 'Pending'}`);
   }

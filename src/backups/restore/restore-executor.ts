@@ -351,9 +351,11 @@ class Executor {
     const { kind, name, uid } = step.target;
     const { client, namespace } = this.#of;
     await waitUntilGone(this.#of, { step, failure: 'its rollout has not begun' }, async () => {
-      const { metadata, status } = await client.get<StatefulSet>(kind, name, { namespace });
+      const { metadata, spec, status } = await client.get<StatefulSet>(kind, name, { namespace });
       if (status?.observedGeneration !== metadata.generation) return ['its controller has not seen the change'];
+      const firstOrdinal = (spec?.ordinals?.start ?? 0) + (spec?.updateStrategy?.rollingUpdate?.partition ?? 0);
       const isOutdated = (pod: Pod): boolean =>
+        Number(pod.metadata.name?.slice(name.length + 1)) >= firstOrdinal &&
         pod.metadata.labels?.['controller-revision-hash'] !== status?.updateRevision;
       await this.#endPods((pod) => controllerOf(pod)?.uid === uid && isAwaitedPod(pod) && isOutdated(pod));
       return [];

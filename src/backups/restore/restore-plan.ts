@@ -400,9 +400,9 @@ function writesOf(
 function stuckPodStepsOf({ item, now }: Move, paused: ReadonlySet<string>): RestoreStep[] {
   if (!item || !now || item.kind.group !== 'apps' || item.kind.resource !== 'statefulsets') return [];
   const { template, updateStrategy } = (item.object as StatefulSet).spec ?? {};
-  const replacesAll = updateStrategy?.type === 'RollingUpdate' && !updateStrategy.rollingUpdate?.partition;
+  const isRolledOut = updateStrategy?.type === 'RollingUpdate';
   const isChanged = !deepEqual(template, (now.object as StatefulSet).spec?.template);
-  return replacesAll && isChanged && !paused.has(restoreObjectKey(now))
+  return isRolledOut && isChanged && !paused.has(restoreObjectKey(now))
     ? [{ type: 'replaceStuckPods', target: targetOf(now) }]
     : [];
 }

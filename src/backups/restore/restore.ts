@@ -67,6 +67,7 @@ import {
   type PreRestoreState,
 } from './saved-states.ts';
 import { requireAnsweringMachines, type WholeCopiesLookup } from './silent-machines.ts';
+import { describeUnchangedPods } from './unchanged-pods.ts';
 import { dryRunWorkloadPods } from './workload-admission.ts';
 
 export { readNamespaceBackup } from './namespace-backup.ts';
@@ -325,7 +326,7 @@ async function admit(steps: readonly RestoreStep[], options: RestoreOptions, und
   requireAdmittedRestore(refusals);
   await requireAnsweringMachines(steps, { client, namespace, wholeCopies });
   const untried = isInPlace ? await describeChangedPolicies(steps, { client, namespace, live }) : [];
-  return [...refusals.map(describeAdmissionRefusal), ...untried];
+  return [...refusals.map(describeAdmissionRefusal), ...untried, ...describeUnchangedPods(steps, live)];
 }
 
 /**

@@ -83,9 +83,18 @@ export async function dryRunWorkloadPods(
   const added = new Set(steps.filter(({ type }) => type === 'createAround').flatMap(addedTitleOf));
   const undone = await findRefusedWorkloads({ objects: today, stopped: outcome.stopped, added }, run);
   // An object that is missing today may be the very reason for the restore.
-  for (const { action, message, stopsRestore, lacksObject } of undone)
+  for (const { action, message, stopsRestore, missing } of undone) {
+    const why =
+      missing === undefined
+        ? `${message} (to restore anyway, first scale it to 0, or correct today's template)`
+        : `today ${missing}`;
     if (stopsRestore)
-      refusals.push({ action: `${action} after an undo of this restore`, message, stopsRestore: lacksObject !== true });
+      refusals.push({
+        action: `${action} after an undo of this restore`,
+        message: why,
+        stopsRestore: missing === undefined,
+      });
+  }
   return refusals;
 }
 
@@ -114,7 +123,7 @@ function outcomeOf(steps: readonly RestoreStep[], today: readonly RestorableObje
   return { objects: [...objects.values()], stopped, added: new Set(steps.flatMap(addedTitleOf)) };
 }
 
-type WorkloadRefusal = AdmissionRefusal & { lacksObject?: true };
+type WorkloadRefusal = AdmissionRefusal & { missing?: string };
 
 async function findRefusedWorkloads(outcome: Outcome, run: WorkloadDryRun): Promise<WorkloadRefusal[]> {
   const lacking = findLackingWorkloads(outcome, run);
@@ -151,7 +160,7 @@ function findLackingWorkloads({ objects, stopped }: Outcome, { live, namespace }
           action,
           message: `in the restored state ${missing} (to get the data back, ${stop}, restore, and then add what is missing)`,
           stopsRestore: true,
-          lacksObject: true,
+          missing,
         };
   });
 }
@@ -201,8 +210,10 @@ async function tryWorkloads(
     pods.delete(title);
     const wanted = wantedPodCount(item, today.has(title) ? present.length : undefined);
     const keepsPods = !stopped.has(title) && deepEqual(templateOf(item), templateOf(today.get(title)));
-    const kept = keepsPods ? present.slice(0, wanted) : [];
-    const newCount = wanted - kept.length;
+    // Such a rollout needs room for a new Pod before an old one goes.
+    const surges = !keepsPods && !stopped.has(title) && item.kind.resource === 'deployments' && wanted > 0;
+    const kept = keepsPods || surges ? present.slice(0, wanted) : [];
+    const newCount = Math.max(wanted - kept.length, surges ? 1 : 0);
     const owedCount = stopped.has(title) ? Math.min(wanted, present.length) : 0;
     workloads.push({ title, kept, newCount, owedCount, next: newCount > 0 ? await tryPod(item) : undefined });
   }
