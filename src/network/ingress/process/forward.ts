@@ -8,13 +8,7 @@ import type { HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress
 import type { IngressRoute, RouteRetryPolicy } from '#src/network/ingress/route.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { replyToException, sendLocalReply } from './answers.ts';
-import type {
-  ConnectionOrigin,
-  DownstreamClient,
-  ProxyExchange,
-  ProxyRequest,
-  ProxyResponseHead,
-} from './downstream.ts';
+import type { ConnectionOrigin, ProxyExchange, ProxyRequest, ProxyResponseHead } from './downstream.ts';
 import type { PodBalancer, PodBalancerChoice } from './balance.ts';
 import { BufferedBody } from './buffered-body.ts';
 import { CLIENT_LEFT, CLIENT_STALLED } from './client-deadlines.ts';
