@@ -463,3 +463,16 @@ test("a restore replaces a StatefulSet's broken Pod above its partition", async 
   await run(world, await plan(world, saved));
   t.deepEqual(await plane.run(listUnreadyWorkloads(plane.admin, 'shop')), []);
 });
+
+test("a Pod below the restored partition needs what today's template names", async (t) => {
+  const canary = 'updateStrategy: { rollingUpdate: { partition: 1 } }';
+  const { world, saved } = await backedUp(workloadText('StatefulSet', 'db', podSpecText(['data']), canary));
+  await t.notThrowsAsync(plan(world, saved));
+  await world.apply(mapText('newer'));
+  const containers = [{ name: 'c', image: 'app', envFrom: [{ configMapRef: { name: 'newer' } }] }];
+  await world.patch('StatefulSet', 'db', {
+    spec: { updateStrategy: { rollingUpdate: { partition: 0 } }, template: { spec: { containers } } },
+  });
+  await world.plane.pass(8000);
+  await t.throwsAsync(plan(world, saved), { message: /there is no ConfigMap.newer/ });
+});

@@ -38,6 +38,7 @@ import {
   deletesPodsToUpdate,
   isActiveCronJobItem,
   isWorkloadItem,
+  podsBelowPartition,
   stoppedTitlesOf,
   wantedPodCount,
 } from './workloads.ts';
@@ -137,19 +138,21 @@ function findLackingWorkloads({ objects, stopped }: Outcome, { live, namespace }
   for (const { title } of restorableObjectsOf(live, namespace)) there.delete(title);
   for (const { title, object } of objects) there.set(title, object);
   const pods = activePodsByWorkload(live);
+  const describeMissing = ({ status: _status, ...pod }: Pod): string | undefined => {
+    const account = pod.spec?.serviceAccountName || 'default';
+    if (account !== 'default' && !there.has(`ServiceAccount ${account}`))
+      return `there is no ServiceAccount/${account}`;
+    // The plan has a line for each claim.
+    return describeMissingPodSource(pod, (kind, name) =>
+      kind === 'PersistentVolumeClaim' ? {} : there.get(`${kind} ${name}`),
+    );
+  };
   return objects.flatMap((item) => {
     const present = pods.get(item.title) ?? [];
     const isRunning = present.some(({ status }) => status?.phase === 'Running');
     if (!stopped.has(item.title) || !isRunning || wantedPodCount(item, present.length) === 0) return [];
     const pod = isPodItem(item) ? (item.object as Pod) : buildWorkloadPod(item);
-    const account = pod.spec?.serviceAccountName || 'default';
-    // The plan has a line for each claim.
-    const missing =
-      account === 'default' || there.has(`ServiceAccount ${account}`)
-        ? describeMissingPodSource(pod, (kind, name) =>
-            kind === 'PersistentVolumeClaim' ? {} : there.get(`${kind} ${name}`),
-          )
-        : `there is no ServiceAccount/${account}`;
+    const missing = [pod, ...podsBelowPartition(item, present)].map(describeMissing).find(Boolean);
     const action = `${FIXED_TEXTS.restoreWorkloadPods} ${item.title}`;
     // A backup cannot be corrected, but a workload without Pods stops no restore.
     const stop =
