@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { mock } from 'node:test';
@@ -8,6 +8,7 @@ import { removeSecretTmpfs, SECRET_MOUNT_RETRY_MS, secretFolderOf } from '#src/d
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 import { isPrivilegedRoot } from '#test/support/privileges.ts';
+import { removeTree } from '#test/support/reap.ts';
 
 needs('root, to mount a tmpfs', isPrivilegedRoot)(
   'Secrets that went to the disk are a problem until their Pod is gone, and the mount is tried again',
@@ -47,5 +48,19 @@ needs('root, to mount a tmpfs', isPrivilegedRoot)(
     t.true((await write('late')).startsWith(mountPoint));
     await volumes.remove('early');
     t.is(await causesAfterRetry(), '');
+  },
+);
+
+needs('root, to mount a tmpfs', isPrivilegedRoot, { serial: true })(
+  "a test that removes the folder of a killed node leaves no mount of that node's Secrets",
+  async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'kontiki-secrets-'));
+    const folder = join(directory, 'data/n1/runtime/volumes');
+    t.teardown(() => removeSecretTmpfs(folder));
+    const files = { a: { content: new Uint8Array(1), mode: 0o644 } };
+    await createProcessVolumes(folder, memoryLog()).write({ podUid: 'a', name: 's', files, isSecret: true });
+    t.true(existsSync(secretFolderOf(folder)));
+    removeTree(directory);
+    t.false(existsSync(secretFolderOf(folder)));
   },
 );
