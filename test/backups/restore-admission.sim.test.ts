@@ -476,3 +476,16 @@ test("a Pod below the restored partition needs what today's template names", asy
   await world.plane.pass(8000);
   await t.throwsAsync(plan(world, saved), { message: /there is no ConfigMap.newer/ });
 });
+
+for (const [kind, strategy] of Object.entries({
+  DaemonSet: 'type: OnDelete',
+  StatefulSet: 'rollingUpdate: { partition: 1 }',
+}))
+  test(`the plan says that a ${kind} with ${strategy} may keep today's template`, async (t) => {
+    const { world, saved } = await backedUp(
+      workloadText(kind, 'db', podSpecText(['data']), `updateStrategy: { ${strategy} }`),
+    );
+    t.deepEqual((await plan(world, saved)).plan.notes, []);
+    await world.patch(kind, 'db', NEWER_IMAGE);
+    t.regex((await plan(world, saved)).plan.notes.join(), /db may keep today's template/);
+  });

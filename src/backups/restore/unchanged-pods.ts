@@ -1,7 +1,8 @@
 /** Names the Pods that do not follow what a restore writes. Pure. */
+import { deepEqual } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Deployment } from '#src/api/objects/workloads.ts';
-import type { ObjectWithKind } from './namespace.ts';
+import type { Deployment, StatefulSet } from '#src/api/objects/workloads.ts';
+import { formatStoredObjectTitle, type ObjectWithKind } from './namespace.ts';
 import type { RestoreStep } from './restore-steps.ts';
 import { activePodsByWorkload, isWorkloadItem, stoppedTitlesOf } from './workloads.ts';
 
@@ -15,6 +16,14 @@ export function describeUnchangedPods(steps: readonly RestoreStep[], live: reado
     .map(
       ({ title }) => `${title} is paused, and gets Pods of the restored template only after 'kubectl rollout resume'`,
     );
+  for (const { title, object } of written.filter(isWorkloadItem)) {
+    const { template, updateStrategy } = (object as StatefulSet).spec ?? {};
+    if (updateStrategy?.type !== 'OnDelete' && !updateStrategy?.rollingUpdate?.partition) continue;
+    const today = live.find((one) => formatStoredObjectTitle(one) === title)?.object as StatefulSet | undefined;
+    if (today === undefined || deepEqual(template, today.spec?.template)) continue;
+    const remedy = updateStrategy.type === 'OnDelete' ? 'delete them' : 'lower its partition';
+    notes.push(`Pods of ${title} may keep today's template, even if they are stopped meanwhile, until you ${remedy}`);
+  }
   for (const [workload, pods] of activePodsByWorkload(live)) {
     const source = pods.flatMap(variableSourcesOf).find((title) => titles.has(title));
     if (source !== undefined && !stopped.has(workload))
