@@ -1,5 +1,6 @@
 /** Tests that a restore deletes nothing that admission would keep it, or its undo, from creating again. */
 import test from 'ava';
+import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { findRestoreObstacles, type RestorabilityCheck } from '#src/backups/check/restorable.ts';
 import { computeBackupCoverage } from '#src/backups/coverage.ts';
@@ -464,28 +465,28 @@ test("a restore replaces a StatefulSet's broken Pod above its partition", async 
   t.deepEqual(await plane.run(listUnreadyWorkloads(plane.admin, 'shop')), []);
 });
 
-test("a Pod below the restored partition needs what today's template names", async (t) => {
-  const canary = 'updateStrategy: { rollingUpdate: { partition: 1 } }';
-  const { world, saved } = await backedUp(workloadText('StatefulSet', 'db', podSpecText(['data']), canary));
-  await t.notThrowsAsync(plan(world, saved));
-  await world.apply(mapText('newer'));
-  const containers = [{ name: 'c', image: 'app', envFrom: [{ configMapRef: { name: 'newer' } }] }];
-  await world.patch('StatefulSet', 'db', {
-    spec: { updateStrategy: { rollingUpdate: { partition: 0 } }, template: { spec: { containers } } },
-  });
-  await world.plane.pass(8000);
-  await t.throwsAsync(plan(world, saved), { message: /there is no ConfigMap.newer/ });
-});
-
 for (const [kind, strategy] of Object.entries({
   DaemonSet: 'type: OnDelete',
   StatefulSet: 'rollingUpdate: { partition: 1 }',
 }))
-  test(`the plan says that a ${kind} with ${strategy} may keep today's template`, async (t) => {
+  test(`a ${kind} with ${strategy} starts the template of its data, in a restore and in its undo`, async (t) => {
     const { world, saved } = await backedUp(
       workloadText(kind, 'db', podSpecText(['data']), `updateStrategy: { ${strategy} }`),
     );
-    t.deepEqual((await plan(world, saved)).plan.notes, []);
-    await world.patch(kind, 'db', NEWER_IMAGE);
-    t.regex((await plan(world, saved)).plan.notes.join(), /db may keep today's template/);
+    await world.patch(kind, 'db', {
+      spec: { ...NEWER_IMAGE.spec, updateStrategy: { type: 'RollingUpdate', rollingUpdate: null } },
+    });
+    await world.plane.pass(8000);
+    const state = async () => [
+      await contentOf(world),
+      ...(await world.list<Pod>('Pod')).map(({ spec }) => spec?.containers[0]?.image),
+    ];
+    t.deepEqual(await state(), ['data friday', 'app:2']);
+    t.regex((await plan(world, saved, { keepsVolumes: true })).plan.notes.join(), /db keep today's template/);
+    const restore = await plan(world, saved);
+    t.regex(restore.plan.notes.join(), /db start with its template/);
+    t.deepEqual(await run(world, restore), []);
+    t.deepEqual(await state(), ['data monday', 'app:1']);
+    t.deepEqual(await run(world, await world.plane.run(planRestoreUndo(localOf(world)))), []);
+    t.deepEqual(await state(), ['data friday', 'app:2']);
   });

@@ -206,7 +206,23 @@ function movesOf(wanted: readonly RestorableObject[], facts: RestorePlanInput, n
   // Recreate the restored Pods that use a deleted claim, since no built-in controller would recreate them.
   const claims = new Set(deletedOf(moves).filter(isVolumeClaimItem).map(nameOf));
   for (const move of moves) if (move.item && move.now && usesAny(move.now, claims)) move.isRecreated = true;
+  for (const move of moves) if (startsTodaysTemplate(move, claims)) move.isRecreated = true;
   return moves;
+}
+
+/**
+ * Returns true if a mere update could start today's program on the restored data. A DaemonSet cannot be paused, and a StatefulSet
+ * creates the Pods below its partition from the revision in its status. One that is created anew knows only the restored template.
+ */
+function startsTodaysTemplate({ item, now }: Move, claims: ReadonlySet<string>): boolean {
+  if (!item || !now || item.kind.group !== 'apps') return false;
+  const { template, updateStrategy } = (item.object as StatefulSet).spec ?? {};
+  const today = (now.object as StatefulSet).spec?.template;
+  if (item.kind.resource !== 'daemonsets' && !updateStrategy?.rollingUpdate?.partition) return false;
+  const mounted = (today?.spec?.volumes ?? []).map(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName);
+  return (
+    !deepEqual(template, today) && claims.values().some((name) => mounted.includes(name) || createsClaim(item, name))
+  );
 }
 
 const heldIn = (volume: PersistentVolume | undefined, namespace: string): boolean =>

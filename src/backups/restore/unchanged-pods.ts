@@ -16,13 +16,22 @@ export function describeUnchangedPods(steps: readonly RestoreStep[], live: reado
     .map(
       ({ title }) => `${title} is paused, and gets Pods of the restored template only after 'kubectl rollout resume'`,
     );
-  for (const { title, object } of written.filter(isWorkloadItem)) {
-    const { template, updateStrategy } = (object as StatefulSet).spec ?? {};
-    if (updateStrategy?.type !== 'OnDelete' && !updateStrategy?.rollingUpdate?.partition) continue;
-    const today = live.find((one) => formatStoredObjectTitle(one) === title)?.object as StatefulSet | undefined;
-    if (today === undefined || deepEqual(template, today.spec?.template)) continue;
-    const remedy = updateStrategy.type === 'OnDelete' ? 'delete them' : 'lower its partition';
-    notes.push(`Pods of ${title} may keep today's template, even if they are stopped meanwhile, until you ${remedy}`);
+  const before = new Map(
+    live.filter(isWorkloadItem).map((one) => [formatStoredObjectTitle(one), one.object as StatefulSet]),
+  );
+  const after = new Map(before);
+  for (const { title, object } of written.filter(isWorkloadItem)) after.set(title, object as StatefulSet);
+  for (const [title, { spec }] of after) {
+    const hasPartition = (spec?.updateStrategy?.rollingUpdate?.partition ?? 0) > 0;
+    if (!hasPartition && spec?.updateStrategy?.type !== 'OnDelete') continue;
+    if (stopped.has(title) || !before.has(title))
+      notes.push(
+        `all Pods of ${title} start with its template, also those that its update strategy had held at an older one`,
+      );
+    else if (!deepEqual(spec?.template, before.get(title)?.spec?.template))
+      notes.push(
+        `Pods of ${title} keep today's template until you ${hasPartition ? 'lower its partition' : 'delete them'}`,
+      );
   }
   for (const [workload, pods] of activePodsByWorkload(live)) {
     const source = pods.flatMap(variableSourcesOf).find((title) => titles.has(title));

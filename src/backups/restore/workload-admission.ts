@@ -38,7 +38,6 @@ import {
   deletesPodsToUpdate,
   isActiveCronJobItem,
   isWorkloadItem,
-  podsBelowPartition,
   stoppedTitlesOf,
   wantedPodCount,
 } from './workloads.ts';
@@ -138,7 +137,7 @@ function findLackingWorkloads({ objects, stopped }: Outcome, { live, namespace }
   for (const { title } of restorableObjectsOf(live, namespace)) there.delete(title);
   for (const { title, object } of objects) there.set(title, object);
   const pods = activePodsByWorkload(live);
-  const describeMissing = ({ status: _status, ...pod }: Pod): string | undefined => {
+  const describeMissing = (pod: Pod): string | undefined => {
     const account = pod.spec?.serviceAccountName || 'default';
     if (account !== 'default' && !there.has(`ServiceAccount ${account}`))
       return `there is no ServiceAccount/${account}`;
@@ -152,7 +151,7 @@ function findLackingWorkloads({ objects, stopped }: Outcome, { live, namespace }
     const isRunning = present.some(({ status }) => status?.phase === 'Running');
     if (!stopped.has(item.title) || !isRunning || wantedPodCount(item, present.length) === 0) return [];
     const pod = isPodItem(item) ? (item.object as Pod) : buildWorkloadPod(item);
-    const missing = [pod, ...podsBelowPartition(item, present)].map(describeMissing).find(Boolean);
+    const missing = describeMissing(pod);
     const action = `${FIXED_TEXTS.restoreWorkloadPods} ${item.title}`;
     // A backup cannot be corrected, but a workload without Pods stops no restore.
     const stop =

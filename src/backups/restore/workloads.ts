@@ -85,11 +85,3 @@ export function deletesPodsToUpdate({ kind, object }: RestorableObject): boolean
   const { type, rollingUpdate } = (object as DaemonSet).spec?.updateStrategy ?? {};
   return type === 'RollingUpdate' && resolvePercent(rollingUpdate?.maxSurge ?? 0, 1, 'up') === 0;
 }
-
-/** Returns a StatefulSet's Pods that come back with today's template, whichever one is restored. */
-export function podsBelowPartition({ kind, object }: RestorableObject, present: readonly Pod[]): Pod[] {
-  if (kind.resource !== 'statefulsets') return [];
-  const { ordinals, updateStrategy } = (object as StatefulSet).spec ?? {};
-  const firstUpdated = (ordinals?.start ?? 0) + (updateStrategy?.rollingUpdate?.partition ?? 0);
-  return present.filter(({ metadata }) => Number(metadata.name?.split('-').at(-1)) < firstUpdated);
-}
