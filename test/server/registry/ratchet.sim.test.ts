@@ -11,6 +11,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ValidationCauses } from '#src/api/validation/causes.ts';
 import { rulesOfType } from '#src/api/validation/fields/walk.ts';
+import { DISABLED_FIELD_SEARCH } from '#src/api/versions/disabled-fields.ts';
 import { withRestoreValidation } from '#src/backups/restore/restore-executor.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { share, wrongValues } from '#test/kubernetes/requests/fields.ts';
@@ -65,6 +66,8 @@ test.serial(
       } catch {
         continue; // Skip this case, because no release stored a value of the wrong type.
       }
+      // No release stored these either: earlier ones did not know the field, and later ones reject it.
+      if (DISABLED_FIELD_SEARCH.find(kind.typeName, old).some(({ entry }) => entry.instead !== undefined)) continue;
       const tried = f.admin.create(kind, old, { ...(kind.namespaced && place), dryRun: true });
       const error: unknown = await f.run(tried.catch((why: unknown) => why));
       if (!isApiError(error, 'Invalid')) continue;
