@@ -14,8 +14,6 @@ import { isInFuture } from '#src/base/stored-time.ts';
 import type { PlannedEvent, ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
 import type { LifecycleStateTable } from '../life.ts';
 
-export { SCHEDULED_AT_ANNOTATION };
-
 /** The number of missed schedule times above which a warning Event is recorded. */
 const MISSED_MAX = 100;
 const SUCCESSFUL_KEPT = 3;

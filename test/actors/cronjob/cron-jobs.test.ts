@@ -1,6 +1,7 @@
 /** Tests CronJobs against the real registry, in virtual time. */
 import test from 'ava';
-import { planCronJob, SCHEDULED_AT_ANNOTATION } from '#actors/cronjob/cron-jobs.ts';
+import { planCronJob } from '#actors/cronjob/cron-jobs.ts';
+import { SCHEDULED_AT_ANNOTATION } from '#actors/cronjob/job.ts';
 import { nextCronTime } from '#src/api/cron-times.ts';
 import { parseCron } from '#src/api/cron.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
