@@ -1,9 +1,10 @@
-/** The checks before a release: its version and commit are true of its files, its long tests have passed, and its Node.js has all fixes. */
+/** The checks before a release: its version and commit are true of its files, its long tests have passed, its figures are its own, and its Node.js has all fixes. */
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessageOf } from '../src/base/fault.ts';
 import { KONTIKI_VERSION } from '../src/node/version.ts';
+import type { KeptRun } from '../test/bench/kept-runs.ts';
 import type { Suite } from '../test/scripts/parts.ts';
 import { LEDGER_FOLDER, PassLedger } from '../test/scripts/pass-ledger.ts';
 
@@ -30,6 +31,17 @@ export function whyTestsAreStale(suite: Suite, lastRelease: string): string | un
     `${stale.length} of ${suite.parts.length} long tests have not passed since the last release, ${lastRelease}; ` +
     `run this, and commit ${LEDGER_FOLDER}:\n.ci/run test:${suite.name} ${stale.join(' ')}`
   );
+}
+
+/** Names the benchmarks whose published figures are of an earlier release, or returns undefined. A release of fixes keeps its figures. */
+export function whyFiguresAreStale(folder: string, version: string): string | undefined {
+  const minorOf = (of: string): string => of.split('.', 2).join('.');
+  const commands = readdirSync(folder)
+    .map((name) => JSON.parse(readFileSync(join(folder, name), 'utf8')) as KeptRun)
+    .filter((run) => minorOf(run.version) !== minorOf(version))
+    .map(({ command }) => `${command} --keep`);
+  if (commands.length === 0) return undefined;
+  return `the manual has figures of earlier releases; remove them, or run this on a quiet machine:\n${commands.join('\n')}`;
 }
 
 /** Returns the versions that the registry has of a package. */

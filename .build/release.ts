@@ -12,7 +12,7 @@ import { LAST_RELEASE } from '../test/support/earlier-release.ts';
 import { listBundled } from './bundled-list.ts';
 import { writeChecksums } from './checksums.ts';
 import { missingImageTools } from './image.ts';
-import { whyNodeIsBehind, whyNotReleasable, whyTestsAreStale } from './release-guard.ts';
+import { whyFiguresAreStale, whyNodeIsBehind, whyNotReleasable, whyTestsAreStale } from './release-guard.ts';
 
 const ROOT = fileURLToPath(new URL('../', import.meta.url));
 const TARGET = join(ROOT, 'build/release');
@@ -24,7 +24,11 @@ function refuse(reason: string): never {
 
 const [tag, ...others] = process.argv.slice(2).filter((word) => word !== '--tested');
 if (tag === undefined || others.length > 0) refuse("give one tag, as in 'npm run release -- v1.2.3'");
-const reason = whyNotReleasable(ROOT, tag) ?? whyTestsAreStale(readLongSuite(), LAST_RELEASE) ?? whyNodeIsBehind(ROOT);
+const reason =
+  whyNotReleasable(ROOT, tag) ??
+  whyTestsAreStale(readLongSuite(), LAST_RELEASE) ??
+  whyFiguresAreStale(join(ROOT, 'test/bench/kept'), tag.slice(1)) ??
+  whyNodeIsBehind(ROOT);
 if (reason !== undefined) refuse(reason);
 const missing = missingImageTools();
 if (missing.length > 0) refuse(`the image would lack ${missing.join(', ')}; on Debian, run .build/install-image-tools`);

@@ -49,13 +49,14 @@
  *   npm run bench -- backups --only restic [--quick] [--rounds 3]      backups and a restore of 2 GiB compared with restic; 10 minutes, needs root (backup-peers.ts)
  *   npm run bench -- backups --only share [--quick] [--rounds 5]      planning, pruning and verifying 131,072 files on a slow share; 3 minutes, needs root (backup-share.ts)
  *   npm run bench -- outage [--only reboot,upgrade,engine,crash,loaded,busy] [--rounds 3]      what clients of PostgreSQL and of a site notice of these events;
- *     7 minutes, needs root, dockerd, PostgreSQL and busybox (outage.ts)
+ *     12 minutes, needs root, dockerd, PostgreSQL and busybox (outage.ts)
  *   npm run bench -- dns-records      what Chromium does when one of a name's addresses is dead; 3 minutes, needs root (dns-records.ts)
  *   npm run bench -- crash-states [--quick]      crash states a minute with Redis, compared with docker run, and whole runs; 13 minutes, needs Docker and the images of .ci/images
  *   npm run bench -- node [--quick] [--only starts,restart,idle]      Pods compared with docker run and Swarm, 5 minutes; needs Docker
  *
  * `--keep` stores a run in kept/, unless it failed or its peer was far slower than in the stored run. It then writes the
- * stored figures into the manual, as `npm run bench -- publish` does (published-figures.ts).
+ * stored figures into the manual, as `npm run bench -- publish` does (published-figures.ts). `--repeat 3` gives the
+ * medians of three runs; a benchmark that measures once needs it before its figures are published.
  *
  * The peers' etcd is fetched once from Debian's unstable suite; one on PATH is used if it is newer (peer-programs.ts).
  *
@@ -77,7 +78,7 @@ import { notifyBench } from './notify.ts';
 import { visitsBench } from './visits.ts';
 import { databaseBench } from './database.ts';
 import { dnsBench } from './dns.ts';
-import { runAndKeep } from './keep-printed.ts';
+import { runPrinted } from './printed-runs.ts';
 import { publishFigures } from './published-figures.ts';
 import { sizingBench } from './sizing.ts';
 import { federationBench } from './federation.ts';
@@ -113,6 +114,7 @@ const { values, positionals } = parseArgs({
     control: { type: 'boolean', default: false },
     plant: { type: 'string' },
     rounds: { type: 'string' },
+    repeat: { type: 'string', default: '1' },
     trials: { type: 'string' },
     files: { type: 'string' },
     second: { type: 'string' },
@@ -134,6 +136,17 @@ const comparison = {
   beside: values.beside,
   control: values.control,
 };
+const COMPARISONS = new Set([
+  'release',
+  'noise',
+  'summary',
+  ...SUMMARY_PARTS.keys(),
+  'kubernetes',
+  'lab-runs',
+  'counts',
+]);
+if (values.repeat !== '1' && COMPARISONS.has(positionals[0] ?? 'summary'))
+  throw new Error(`--repeat is for benchmarks that measure once; leave it out for ${positionals[0] ?? 'summary'}`);
 if (positionals[0] === 'release' || positionals[0] === 'noise') {
   await releaseBench(positionals[0], { ...comparison, against: values.against, plant: values.plant });
   process.exit();
@@ -176,10 +189,11 @@ if (values.beside !== undefined || values.control)
   throw new Error(
     `--beside and --control are for kubernetes, summary and its parts; leave them out for ${positionals[0]}`,
   );
-if (values.keep) {
+if (values.keep || values.repeat !== '1') {
   const args = process.argv.slice(2).filter((one) => one !== '--keep');
-  await runAndKeep([positionals[0], ...comparison.only].join('-'), args);
-  publishFigures();
+  const keepAs = values.keep ? [positionals[0], ...comparison.only].join('-') : undefined;
+  await runPrinted(args, { repeat: values.repeat, keepAs });
+  if (values.keep) publishFigures();
   process.exit();
 }
 if (positionals[0] === 'sizing') {

@@ -23,6 +23,7 @@ import { inProcess } from './in-process.ts';
 import { startKontiki, type KontikiCluster, type StoreClient } from './kontiki.ts';
 import { closedLoop, memoryMb, median, row, titles } from './load.ts';
 import { benchmarkEtcd } from './peer-programs.ts';
+import { estimateRatio, formatRatio } from './ratios.ts';
 import { inScratch, type Scratch } from './scratch.ts';
 import { orderOfTurn } from './turns.ts';
 import { userTable } from './user.ts';
@@ -190,7 +191,8 @@ async function failover({ kontiki: cluster, etcd, sides }: Both, sizes: Sizes): 
         times.push(await run());
       }
     const ratio = median(ours) / median(theirs);
-    row([name, median(ours), Math.max(...ours), median(theirs), Math.max(...theirs), 1 / ratio]);
+    const timesAsGood = formatRatio(estimateRatio(theirs.map((time, at) => time / ours[at]!)));
+    row([name, median(ours), Math.max(...ours), median(theirs), Math.max(...theirs), timesAsGood]);
     bars.push(`${name}: median ${ratio.toFixed(2)} x ${passed(ratio, { most })}`);
     if (signal === 'SIGKILL') {
       const max = Math.max(...ours);

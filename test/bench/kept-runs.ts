@@ -24,6 +24,8 @@ export interface KeptRun {
   machine: string;
   /** What the benchmark printed. */
   tables: Table[];
+  /** With `--repeat`, the tables of each run; `tables` then has their medians. */
+  runs?: Table[][];
 }
 
 /** A run of a comparison, which also has the figures of each round. */

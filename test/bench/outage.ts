@@ -47,8 +47,6 @@ interface Event {
   isBusy?: true;
   /** Set if two programs for each core compute without a pause during the event. */
   isLoaded?: true;
-  /** How often it is measured by default, if more than once. */
-  runs?: number;
   happen(machine: Machine): Promise<void>;
 }
 
@@ -89,13 +87,12 @@ const EVENTS: Record<string, Event> = {
       await machine.exec('kill', '-KILL', ...pids);
     },
   },
-  crash: { title: 'the machine crashes', goalSeconds: 15, isPlanned: false, runs: 3, happen: powerOff },
+  crash: { title: 'the machine crashes', goalSeconds: 15, isPlanned: false, happen: powerOff },
   loaded: {
     title: 'it crashes while all cores are busy',
     goalSeconds: 15,
     isPlanned: false,
     isLoaded: true,
-    runs: 3,
     happen: powerOff,
   },
   busy: { title: 'it crashes under pgbench', goalSeconds: 30, isPlanned: false, isBusy: true, happen: powerOff },
@@ -179,15 +176,14 @@ spec:
 
 export async function outageBench({
   only,
-  rounds,
+  rounds = 3,
 }: {
   only: readonly string[];
   rounds: number | undefined;
 }): Promise<void> {
   const unknown = only.find((name) => !(name in EVENTS));
   if (unknown !== undefined) throw new Error(`--only is '${unknown}'; it takes ${Object.keys(EVENTS).join(', ')}`);
-  if (rounds !== undefined && !(Number.isInteger(rounds) && rounds > 0))
-    throw new Error(`--rounds is ${rounds}; give a whole number above 0`);
+  if (!(Number.isInteger(rounds) && rounds > 0)) throw new Error(`--rounds is ${rounds}; give a whole number above 0`);
   const missing =
     whyNoMachines() ??
     missingHere() ??
@@ -220,7 +216,7 @@ export async function outageBench({
     let lost: Machine | undefined;
     for (const event of events) {
       const reports: ClientsReport[] = [];
-      while (reports.length < (rounds ?? event.runs ?? 1)) {
+      while (reports.length < rounds) {
         if (lost !== undefined) await powerOff(lost);
         await lost?.powerOn();
         const { victim, other } = await settle(machines);

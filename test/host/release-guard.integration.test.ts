@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { KONTIKI_VERSION } from '#src/node/version.ts';
 import { listBundled } from '../../.build/bundled-list.ts';
-import { whyNodeIsBehind, whyNotReleasable } from '../../.build/release-guard.ts';
+import { whyFiguresAreStale, whyNodeIsBehind, whyNotReleasable } from '../../.build/release-guard.ts';
 
 const TAG = `v${KONTIKI_VERSION}`;
 
@@ -76,4 +76,15 @@ test("the list of what is bundled has Node.js, the server's packages and the pag
     t.true(names.has(name), name);
   for (const name of ['ava', 'typescript', 'oxlint']) t.false(names.has(name), name);
   for (const line of lines) t.regex(line, /^\S+ \d+\.\d+\.\d+\S* \S/);
+});
+
+test('figures of an earlier release are refused, except in a release of fixes', (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'kontiki-figures-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  const keep = (name: string, version: string): void =>
+    writeFileSync(join(folder, `${name}.json`), JSON.stringify({ command: `bench ${name}`, version }));
+  keep('store', '0.10.0');
+  t.is(whyFiguresAreStale(folder, '0.10.1'), undefined);
+  keep('start', '0.1.0');
+  t.regex(whyFiguresAreStale(folder, '0.10.1') ?? '', /:\nbench start --keep$/);
 });
