@@ -91,7 +91,7 @@ pageTest('the commands in testing-an-operator.md run and give the output that th
 });
 
 pageTest("the reference's example of a simulated controller runs, and the correct one passes", async (t) => {
-  const lines = new Manual().commands('reference/experiments.md', 'A module in the simulator');
+  const lines = new Manual().commands('reference/stories.md', 'A module in the simulator');
   t.regex(await type(t, lines), /✔ teams, correct: no finding/);
 });
 
