@@ -127,6 +127,8 @@ export interface SurveyResult {
 interface Tracked extends Incident {
   seenMs?: number;
   absentMs?: number;
+  /** For an outage: how long surveys have named another cause than its text does. */
+  otherCauseMs?: number;
   /** Set while the incident is present, is counted, and has not fired. */
   countedSinceMs?: number;
 }
@@ -187,7 +189,7 @@ export class IncidentTracker {
       if (finding.needsReports === true) incident.needsReports = true;
       if (node !== undefined) node.affects = joined(node.affects, finding.affects);
       if (incident.firedMs !== undefined) {
-        followCause(incident, finding);
+        followCause(incident, finding, survey);
         followExtent(incident, finding, survey);
         continue;
       }
@@ -298,16 +300,29 @@ function followExtent(incident: Tracked, finding: Finding, { nowMs, delayMs }: S
   delete incident.wholeSinceMs;
 }
 
-const withoutDurations = ({ seenMs: _s, absentMs: _a, countedSinceMs: _c, ...incident }: Tracked): Incident => incident;
+const withoutDurations = ({
+  seenMs: _s,
+  absentMs: _a,
+  otherCauseMs: _o,
+  countedSinceMs: _c,
+  ...incident
+}: Tracked): Incident => incident;
 
 /**
  * An outage can outlast its first cause, as when a corrected image then crashes, and reminders must not name a cause that
  * is gone. The labels stay, because a pager would take new ones for a second incident. Details such as a count of restarts
  * are not followed: each change of an incident is a write to the store.
+ *
+ * The first cause must have been gone for the usual delay. After a repair, a site still counts as down until its next visit,
+ * and the all-clear would otherwise name that visit's error in place of what was repaired.
  */
-function followCause(incident: Tracked, { type, text }: Finding): void {
-  if (type === 'outage' && text.summary !== incident.text.summary)
+function followCause(incident: Tracked, { type, text }: Finding, { elapsedMs, delayMs }: SurveyResult): void {
+  if (type !== 'outage' || text.summary === incident.text.summary) delete incident.otherCauseMs;
+  else incident.otherCauseMs = incident.otherCauseMs === undefined ? 0 : incident.otherCauseMs + elapsedMs;
+  if (incident.otherCauseMs !== undefined && incident.otherCauseMs >= delayMs) {
     incident.text = { ...text, labels: incident.text.labels };
+    delete incident.otherCauseMs;
+  }
   // Nor may a reminder say that the sites still work when they no longer do. Once dropped, the sentence stays away.
   const { visitors, ...rest } = incident.text;
   if (type !== 'outage' && visitors !== undefined && visitors !== text.visitors)

@@ -13,14 +13,21 @@ const outage = (state: string, cause: string): Finding => ({
 
 function textsAfter(...surveys: Finding[]): Finding['text'][] {
   const tracker = new IncidentTracker();
-  for (const finding of surveys) tracker.take({ findings: [finding], unknown: [], nowMs: 0, elapsedMs: 0, delayMs: 1 });
+  for (const finding of surveys) tracker.take({ findings: [finding], unknown: [], nowMs: 0, elapsedMs: 1, delayMs: 1 });
   return tracker.incidents().map(({ text }) => text);
 }
 
 test('an open outage names its new cause, under the labels that its receivers know', (t) => {
-  t.deepEqual(textsAfter(outage('NoImage', 'no such tag'), outage('CrashLoop', 'exited with 1')), [
+  const crash = outage('CrashLoop', 'exited with 1');
+  t.deepEqual(textsAfter(outage('NoImage', 'no such tag'), crash, crash), [
     { labels: { alertname: 'NoImage' }, summary: 'Deployment web/shop: CrashLoop', cause: 'exited with 1' },
   ]);
+});
+
+test('an outage keeps its cause if another shows only for a moment, as between a repair and the next visit', (t) => {
+  const first = outage('NoPods', 'a wrong selector');
+  const echo = outage('BrokenPage', 'the last visit got 503');
+  t.deepEqual(textsAfter(first, echo, first, echo), [first.text]);
 });
 
 test('an open outage keeps its text while only the details of its cause change', (t) => {
