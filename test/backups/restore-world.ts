@@ -91,17 +91,23 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
       status: { conditions: [ready] },
     };
     const definitions = SNAPSHOTS.split('\n').filter((line) => line.includes('"CustomResourceDefinition"'));
-    return await RestoreWorld.on(plane, [JSON.stringify(node), ...definitions]);
+    // Unlike an administrator, the scheduler may annotate a claim that exceeds a LimitRange.
+    const scheduler = plane.registry.clientFor({ user: 'system:kube-scheduler', groups: ['system:masters'] });
+    return await RestoreWorld.on(plane, [JSON.stringify(node), ...definitions], scheduler);
   }
 
   /**
    * Creates the restore test cluster on a control plane whose controllers are running. The cluster must have a Node n1,
    * unless `manifests` creates it.
    */
-  static async on<P extends Plane>(plane: P, manifests: readonly string[] = []): Promise<RestoreWorld<P>> {
+  static async on<P extends Plane>(
+    plane: P,
+    manifests: readonly string[] = [],
+    scheduler = plane.admin,
+  ): Promise<RestoreWorld<P>> {
     const world = new RestoreWorld(plane);
     await world.apply([CLUSTER, ...manifests].join('\n---\n'));
-    world.#play();
+    world.#play(scheduler);
     await plane.pass(2000);
     return world;
   }
@@ -209,7 +215,7 @@ spec: { policyName: rule, validationActions: [Deny] }`);
     return { backup: await readNamespaceBackup(file, { name: 'shop', crypto, clusterKey: KEY }), volumes, file: bytes };
   }
 
-  #play(): void {
+  #play(scheduler: Client): void {
     const { admin, clock, log } = this.plane;
     const random = createSimRandom(createPrng(9));
     const follow = <T extends KubeObject>(resource: typeof PODS) =>
@@ -219,7 +225,7 @@ spec: { policyName: rule, validationActions: [Deny] }`);
     const volumes = follow<PersistentVolume>(PERSISTENT_VOLUMES);
     const round = async (): Promise<void> => {
       const work = [
-        ...pods.list().map((pod) => schedule(admin, pod, (name) => claims.get(pod.metadata.namespace, name))),
+        ...pods.list().map((pod) => schedule(scheduler, pod, (name) => claims.get(pod.metadata.namespace, name))),
         ...claims.list().map((claim) => this.#provision(claim)),
         ...volumes.list().map((volume) => this.#reclaim(volume)),
       ];

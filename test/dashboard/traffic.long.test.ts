@@ -18,7 +18,7 @@ spec:
       command:
         - ${process.execPath}
         - -e
-        - require('http').createServer(({ url }, to) => setTimeout(() => to.writeHead(+url.slice(1)).end(), 60)).listen(${port}, process.env.POD_IP)
+        - require('http').createServer(({ url }, to) => setTimeout(() => to.writeHead(+url.slice(1) || 200).end(), 60)).listen(${port}, process.env.POD_IP)
 ---
 apiVersion: v1
 kind: Service
