@@ -25,6 +25,7 @@ const NOT_RUN: [RegExp, string][] = [
       ] satisfies [RegExp, string][])),
   [/^kontiki sim --tier federation/, 'run by test/sim/sites.sim.test.ts, with another seed'],
   [/^npx node test\/ring/, 'run by second-ring.test.ts'],
+  [/^npx ava .*\.long\.test\.ts$/, 'a part of test:long by itself'],
   [/soak\.ts|^npm run test:long/, 'take hours'],
 ];
 /** Matches commands that run until Ctrl-C or in the background. */
