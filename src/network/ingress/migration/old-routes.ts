@@ -31,12 +31,16 @@ export interface OldBehavior {
   isUnknown?: true;
   /** A field or value for which the old controller may have refused the whole route (doubts.ts). */
   doubt?: string;
+  /** Set if the old controller is known to have refused the route, so that another rule got its requests. */
+  isRefused?: true;
   /** Set if the route may never have been served, so that it is written closed, whatever protection it has of its own. */
   closes?: true;
   /** Set if it redirects plain HTTP to HTTPS, so that later behaviors never see such a request. */
   redirectsHttp?: true;
   /** What it means to a login later in its chain: that sees another path, or its 401 is replaced by a page. */
   role?: 'pathChange' | 'pageFor401';
+  /** Set if it removes or replaces the header Authorization, which a later login reads. */
+  changesAuthorization?: true;
   /** Set for a login whose page came from another middleware, which has no translation. */
   needsSignIn?: true;
 }

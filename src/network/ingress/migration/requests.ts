@@ -128,7 +128,8 @@ export function compareRequests(given: RequestComparison): Map<IngressRoute, str
   return exposing;
 }
 
-const mayBeRefused = ({ behaviors }: OldRoute): boolean => behaviors.some(({ closes }) => closes === true);
+const mayBeRefused = ({ behaviors }: OldRoute): boolean =>
+  behaviors.some(({ closes, isRefused, doubt }) => (closes ?? isRefused ?? doubt) !== undefined);
 
 function behaviorsMetBy(
   request: SampleRequest,

@@ -73,7 +73,12 @@ export function loginAfter(earlier: readonly OldBehavior[], login: OldBehavior):
   // Either may remove or replace the header Authorization, which the other reads.
   if (earlier.some((one) => one.protection === 'login' && isForwardAuth(one) !== isForwardAuth(login)))
     return lost('it follows a login of another kind');
-  if (!isForwardAuth(login)) return login;
+  if (!isForwardAuth(login)) {
+    // The proxy checks the password that the visitor has sent, and passes the header on if any of the logins does.
+    const isAfterLogin = earlier.some((one) => one.protection === 'login');
+    const isContested = earlier.some((one) => one.changesAuthorization) || (isAfterLogin && login.changesAuthorization);
+    return isContested ? lost('two middlewares use the header Authorization, and one of them changes it') : login;
+  }
   if (earlier.some(({ role }) => role === 'pathChange'))
     return lost('an earlier middleware changes the path that it judges');
   const lines = earlier

@@ -224,6 +224,7 @@ const unknownBehavior = (loss: string): OldBehavior => ({ loss, protection: 'unk
 export const refusedByTraefik = (why: string): OldBehavior => ({
   loss: `Traefik refused it, since ${why}`,
   protection: 'unknown',
+  isRefused: true,
 });
 
 /** Whether a reference from the namespace `home` needs `allowCrossNamespace`, which is off. */
@@ -268,6 +269,12 @@ function roleOfType([name, fields]: [string, unknown]): Pick<OldBehavior, 'role'
   return ranges.some(covers401) ? { role: 'pageFor401' } : {};
 }
 
+const changesAuthorization = ({ removeHeader, headerField, customRequestHeaders }: Fields): boolean =>
+  removeHeader === true ||
+  [...textsOf(headerField), ...Object.keys(recordOf(customRequestHeaders))].some((name) =>
+    /^authorization$/i.test(name),
+  );
+
 /** Returns what the middlewares with these names do, in their order, for an Ingress in `namespace`. */
 export function behaviorsOfMiddlewares(
   references: readonly string[],
@@ -300,6 +307,7 @@ export function behaviorsOfMiddlewares(
         behaviors.push({
           ...behaviorOfType(exportedTitleOf(found), entry, { cluster, home, namespace }),
           ...roleOfType(entry),
+          ...(changesAuthorization(recordOf(entry[1])) && { changesAuthorization: true }),
         });
   }
   return behaviors;

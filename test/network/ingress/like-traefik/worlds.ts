@@ -56,6 +56,8 @@ const LOGIN_CHAINS = {
   other: [
     ['strip', 'portal'],
     ['staff', 'page'],
+    ['staff', 'login'],
+    ['login', 'staff'],
   ],
 };
 
@@ -150,7 +152,12 @@ export function generateWorlds(count: number, parts: WorldParts): World[] {
   const logins = Object.values(LOGIN_CHAINS)
     .flat()
     .map((middlewares): SiteShape[] => [{ ...LOGIN, entryPoints: 'web,websecure', middlewares }]);
-  return [...all, ...holes, ...logins].map((drawn, i) => {
+  // Traefik refuses the inner site, and gives its requests to the outer one.
+  const heirs = [['two'], ['digest']].map((middlewares): SiteShape[] => [
+    { ...LOGIN, middlewares: [] },
+    { ...LOGIN, path: '/api', middlewares },
+  ]);
+  return [...all, ...holes, ...logins, ...heirs].map((drawn, i) => {
     const shapes = drawn.map(withOddity);
     const namespace = `w${i}`;
     const objects = [
