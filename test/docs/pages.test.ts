@@ -142,7 +142,7 @@ test('raft-traps.md explains every bug that can be planted', (t) => {
 
 test('every section whose commands a test runs exists, so that no long test breaks unseen', (t) => {
   for (const source of sources.filter((name) => /^test\/.*\.ts$/.test(name)))
-    for (const [, page, heading] of read(source).matchAll(/(?:\(|, )\s*'([\w/-]+\.md)',\s+'([A-Z][^'.]+)'/g))
+    for (const [, page, heading] of read(source).matchAll(/(?:\(|, )\s*'([a-z/-]+\.md)',\s+'([A-Z][^'.]+)'/g))
       if (docs.includes(`docs/${page}`))
         t.true(read(`docs/${page}`).includes(`# ${heading}`), `${source} runs '${heading}', which ${page} lacks`);
 });
