@@ -14,6 +14,11 @@ test('a median hides no run that has failed or was not measured', (t) => {
   t.deepEqual([medianTables(runs)], runsOf(['a', '1 s / 9 s, failed / 2 s', '1 / 2 / not measured']));
 });
 
+test('a median hides no loss that only one run has counted', (t) => {
+  const runs = runsOf(['a', '0 of 9', '0'], ['a', '3 of 9', '0'], ['a', '0 of 9', '0']);
+  t.deepEqual([medianTables(runs)], runsOf(['a', '0 of 9 / 3 of 9 / 0 of 9', '0']));
+});
+
 test('runs with different rows have no median', (t) => {
   t.throws(() => medianTables(runsOf(['a'], ['b'], ['a'])), { message: /different rows/ });
 });

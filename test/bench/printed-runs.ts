@@ -45,9 +45,12 @@ export function medianTables(runs: readonly Table[][]): Table[] {
   );
 }
 
-/** Cells that differ in more than their first number are all shown, since a median would hide a run that failed. */
+/**
+ * All cells are shown where a median would hide a run that failed: if they differ in more than their first number, or if
+ * only some are zero, as in a count of lost writes.
+ */
 function medianCell(cells: string[]): string {
-  const shapes = new Set(cells.map((cell) => cell.replace(/^[\d.]+/, '0')));
+  const shapes = new Set(cells.map((cell) => cell.replace(/^[\d.]+/, (figure) => (Number(figure) === 0 ? '0' : '1'))));
   if (shapes.size > 1) return cells.join(' / ');
   return cells.toSorted((a, b) => Number.parseFloat(a) - Number.parseFloat(b))[cells.length >> 1]!;
 }

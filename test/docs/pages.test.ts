@@ -140,9 +140,8 @@ test('raft-traps.md explains every bug that can be planted', (t) => {
   for (const mutation of REPLICA_PLANTED_BUGS) t.true(page.includes(`\`${mutation}\``), `${mutation} is missing`);
 });
 
-test('every section whose commands a test runs exists, so that no long test breaks unseen', (t) => {
+test('every section of the manual that a test names by page and heading exists', (t) => {
   for (const source of sources.filter((name) => /^test\/.*\.ts$/.test(name)))
     for (const [, page, heading] of read(source).matchAll(/(?:\(|, )\s*'([a-z/-]+\.md)',\s+'([A-Z][^'.]+)'/g))
-      if (docs.includes(`docs/${page}`))
-        t.true(read(`docs/${page}`).includes(`# ${heading}`), `${source} runs '${heading}', which ${page} lacks`);
+      t.true(read(`docs/${page}`).includes(`# ${heading}`), `${source} runs '${heading}', which ${page} lacks`);
 });
