@@ -1,4 +1,4 @@
-/** The proxies that `npm run bench -- ingress` compares, each with one thread, an access log, and the same routes. */
+/** The proxies that `npm run bench -- ingress` compares, each with one thread and the same routes. All but HAProxy write an access log. */
 import { execFileSync, spawn, type ChildProcess, type StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';

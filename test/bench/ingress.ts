@@ -132,10 +132,11 @@ function printRatios(
   for (const [load, rounds] of costs) {
     const figuresOf = (name: string): number[] => rounds.map((round) => figureOf(round.get(name)!));
     const own = figuresOf('Kontiki');
+    const ratiosTo = (name: string): number[] => figuresOf(name).map((figure, at) => figure / own[at]!);
     row([
       titleOf(load),
       ...names.map((name) => (rounds[0]!.has(name) ? median(figuresOf(name)).toFixed(0) : '')),
-      ...peers.map((name) => formatRatio(estimateRatio(figuresOf(name).map((figure, at) => figure / own[at]!)))),
+      ...peers.map((name) => (rounds[0]!.has(name) ? formatRatio(estimateRatio(ratiosTo(name))) : '')),
     ]);
   }
   console.log();
