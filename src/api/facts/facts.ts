@@ -38,7 +38,6 @@ import { rbacV1TypeTable } from './rbac-v1.ts';
 import { resourceV1TypeTable } from './resource-v1.ts';
 import { schedulingV1TypeTable } from './scheduling-v1.ts';
 import { schedulingV1alpha2TypeTable } from './scheduling-v1alpha2.ts';
-import { schedulingV1alpha3TypeTable } from './scheduling-v1alpha3.ts';
 import { storageV1TypeTable } from './storage-v1.ts';
 import { storagemigrationV1TypeTable } from './storagemigration-v1.ts';
 
@@ -128,7 +127,6 @@ const GROUPS: Record<string, readonly [group: string, rows: string]> = {
   'resource-v1': ['io.k8s.api.resource.v1', resourceV1TypeTable],
   'scheduling-v1': ['io.k8s.api.scheduling.v1', schedulingV1TypeTable],
   'scheduling-v1alpha2': ['io.k8s.api.scheduling.v1alpha2', schedulingV1alpha2TypeTable],
-  'scheduling-v1alpha3': ['io.k8s.api.scheduling.v1alpha3', schedulingV1alpha3TypeTable],
   'storage-v1': ['io.k8s.api.storage.v1', storageV1TypeTable],
   'storagemigration-v1': ['io.k8s.api.storagemigration.v1', storagemigrationV1TypeTable],
 };
