@@ -11,14 +11,20 @@ import { CHECKSUM_SLOT_BYTES } from '#src/volumes/process/checksum-page.ts';
 import { VOLUME_BLOCK_BYTES } from '#src/volumes/replication/messages.ts';
 import { hasPostgres } from '#test/bench/database.ts';
 import { type DiskMachine, DiskMachines, whyNoDiskMachines } from '#test/support/disk-machines.ts';
-import { hasCommit } from '#test/support/earlier-release.ts';
+import { hasCommit, LAST_RELEASE } from '#test/support/earlier-release.ts';
 import { eventually, MAIN } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { POSTGRES_SCRIPT, PostgresClient } from './volume-postgres-workload.ts';
 import { DEADLINE_MS, VolumeUnderTest } from './volume-under-test.ts';
 
-/** The last release without block checksums, the last whose snapshots save whole regions, and the last with one index. */
-const EARLIER = { '0.3.0': 'b16e4b65', '0.4.0': '69054a0b', '0.5.0': '51ee9c0b', '0.6.0': '676d08fa' };
+/** 0.3.0 is the last without block checksums, 0.4.0 the last whose snapshots save whole regions, 0.5.0 the last with one index. */
+const EARLIER = {
+  '0.3.0': 'b16e4b65',
+  '0.4.0': '69054a0b',
+  '0.5.0': '51ee9c0b',
+  '0.6.0': '676d08fa',
+  'the last release': LAST_RELEASE,
+};
 /** So many random bytes make a full upload far larger than what PostgreSQL changes between two backups. */
 const BALLAST_BYTES = 48 * 2 ** 20;
 const APPEND_SCRIPT = 'while :; do echo line >>log; sync log; sleep 0.5; done';
