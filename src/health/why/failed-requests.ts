@@ -41,7 +41,7 @@ export interface FailedRequest extends Required<Pick<ObjectProblem, 'evidence' |
   aside?: Wording | undefined;
   /** `unconfirmed` is shown as a problem, but is not sent. */
   weight: 'problem' | 'unconfirmed' | 'warning';
-  /** Set if a 4xx is for a path that was served. The route's paths and hosts are then not at fault. */
+  /** Set if a 4xx is for a path that was served. */
   hasWorkedBefore?: boolean;
   /** Set for a visit to a site that no visit has seen working. */
   hasNeverWorked?: boolean;
@@ -81,7 +81,7 @@ export async function explainFailedRequest(
   const logs = pod && `\`kubectl logs ${pod.metadata.name} -n ${pod.metadata.namespace}\` shows what the program did`;
   const remedy =
     (status !== 504 && !isLoop ? log?.remedy : undefined) ??
-    (failed.hasWorkedBefore === true && !isServerError ? undefined : remedyOf(error, handling)) ??
+    (isServerError || mayRouteBeAtFault(failed) ? remedyOf(error, handling) : undefined) ??
     logs;
   const remedies = failed.reason === 'UnfitVisit' ? [NAME_A_PAGE] : [remedy, remedyIfIntended(failed)];
   return {
@@ -105,6 +105,10 @@ export async function explainFailedRequest(
     }),
   };
 }
+
+/** A path that was served before is right, unless the route now refuses or rewrites it: that setting may be new. */
+const mayRouteBeAtFault = ({ hasWorkedBefore, error, handling }: FailedRequest): boolean =>
+  hasWorkedBefore !== true || error.endpoint === '' || handling?.rewrite !== undefined;
 
 function remedyIfIntended({ reason, error: { status, why }, pod, hasNeverWorked }: FailedRequest): string | undefined {
   if (reason === 'WrongPage')

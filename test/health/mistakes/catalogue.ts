@@ -242,8 +242,7 @@ const INGRESSES = about('Ingress/site', true, [
   {
     title: 'rewrite-target sends every request to a missing path',
     set: { [annotation('rewrite-target')]: '/app' },
-    isWarning: true,
-    cause: /got 404 from Pod web-/,
+    cause: /got 404 (instead of its usual page )?from Pod web-/,
     remedy: /rewrite-target/,
   },
   {
