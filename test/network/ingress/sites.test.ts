@@ -53,6 +53,24 @@ const ingresses = fc.record({
 });
 type Step = typeof ingresses extends fc.Arbitrary<infer T> ? T : never;
 
+const PLAIN: Step = {
+  name: 'a',
+  host: 'x.example',
+  path: '/',
+  pathType: 'Prefix',
+  backend: 'one',
+  annotation: '',
+  className: 'kontiki',
+  isExclusive: false,
+  hasTls: false,
+  hasDefault: false,
+  isGone: false,
+};
+const REDIRECT_THEN_PASSTHROUGH: Step[] = [
+  { ...PLAIN, name: 'd', host: 'www.x.example', annotation: 'from-to-www-redirect' },
+  { ...PLAIN, annotation: 'ssl-passthrough' },
+];
+
 const VALUES: Record<string, string> = { 'auth-tls-secret': 'ca', 'server-alias': 'www.x.example' };
 const classes = [
   {
@@ -133,7 +151,7 @@ test('adding, changing and deleting Ingresses one by one gives the same table an
         equal(t, sayings(told.values()), sayings(whole.reports));
       }
     }),
-    { numRuns: runs(2400) },
+    { numRuns: runs(2400), examples: [[REDIRECT_THEN_PASSTHROUGH]] },
   );
 });
 

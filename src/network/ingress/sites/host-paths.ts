@@ -89,7 +89,8 @@ export class HostPaths {
   /** What other Ingresses do to the rules of this one. Call `settle` first. */
   problemsOf(entry: IndexedIngress): IngressAnnotationProblem[] {
     const overlaps = new Set(entry.drafts.map((draft) => this.#places.get(placeOf(draft))?.overlaps.get(entry.key)));
-    for (const { route } of entry.drafts) {
+    // A spare route yields to any rule for its host, so it loses nothing to one that is passed through.
+    for (const { route } of entry.drafts.filter(({ isSpare }) => isSpare !== true)) {
       const root = this.#places.get(rootPlaceOf(route.host));
       if (root?.isPassedThrough === true && root.winner?.namespace !== entry.namespace && !isChallenge(route))
         overlaps.add(`TLS connections for ${route.host} go unread to the older Ingress ${root.winner?.key}`);
