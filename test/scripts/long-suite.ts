@@ -35,6 +35,14 @@ const SPLIT: Record<string, Record<string, string>> = {
     exhaustive: '*--search --exhaustive*',
     mutants: '*--search --mutants*',
   },
+  'vm/server.long': {
+    'quick-leaks': '*leaks quickly*',
+    'slow-leaks': '*leaks slowly*',
+    'busy-volume': '*while a volume is written*',
+    'full-machine': '*all that is left*',
+    victims: '*victims come in order*',
+    ...byName('process firewall reboot power upgrade', ''),
+  },
 };
 
 function partsOf(file: string): SuitePart[] {
