@@ -165,7 +165,10 @@ onRealNodes('the healthy example raises nothing, also during a rollout', (t) =>
   withSite(t, async (site) => {
     const isQuiet = (found: ObjectIssue[]): boolean => found.length === 0;
     await keep(HEALTHY, await site.record(await untilHealthy(site)), isQuiet);
-    t.regex(succeeded(await lab.kontiki('net', 'why', site.url)), /observed: served at .*\npasses/);
+    // The last visit may have come before the Pod was ready.
+    await eventually('net why says that the site is served', DEADLINE_MS, async () =>
+      /observed: served at .*\npasses/.test(succeeded(await lab.kontiki('net', 'why', site.url))),
+    );
     const change = { set: { 'Deployment/web spec.template.metadata.annotations': { version: '2' } } };
     await site.make(change);
     await keep(ROLLING, await site.record(await site.diagnoses()), isQuiet);
