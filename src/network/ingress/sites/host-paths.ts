@@ -182,10 +182,12 @@ export class HostPaths {
       const mains = servingClaimsOf(usable);
       return usable.filter((one) => mains.includes(one) || one.draft.canary !== undefined);
     });
-    return claims.find(
+    const rivals = claims.filter(
       ({ entry, draft }) =>
         entry !== owner && !isChallenge(draft.route) && (entry.namespace === owner.namespace || entry.age < owner.age),
-    )?.entry;
+    );
+    // The order of the places depends on the history of changes, and all nodes must name the same Ingress.
+    return rivals.map(({ entry }) => entry).toSorted((a, b) => (a.age < b.age ? -1 : 1))[0];
   }
 
   /** Leaves out the claims of namespaces that the host is closed to, and redirects for a host that has rules. */
