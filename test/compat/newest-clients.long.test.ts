@@ -18,9 +18,12 @@ async function build(t: ExecutionContext, folder: string, name: string): Promise
   const path = join(PROJECT, '.cache', folder, name);
   const go = (...args: string[]) =>
     promisify(execFile)('go', args, { cwd: join(import.meta.dirname, 'clients', folder), env: KUBERNETES_GO_ENV });
-  t.regex((await go('list', '-m', 'k8s.io/kubectl')).stdout, new RegExp(` v0\\.${KUBERNETES_MINOR_VERSION}\\.`));
+  const minor = Number(/ v0\.(\d+)\./.exec((await go('list', '-m', 'k8s.io/kubectl')).stdout)?.[1]);
+  // Helm moves to a release of Kubernetes some weeks after it.
+  const minorMin = KUBERNETES_MINOR_VERSION - (name === 'helm' ? 1 : 0);
+  t.true(minor >= minorMin, `${folder}/go.mod has the libraries of 1.${minor}; update it to 1.${minorMin}`);
   // Without a version of its own, `kubectl version` cannot compare it with the server's.
-  const version = `-X k8s.io/component-base/version.gitVersion=v1.${KUBERNETES_MINOR_VERSION}.0`;
+  const version = `-X k8s.io/component-base/version.gitVersion=v1.${minor}.0`;
   await go('build', '-o', path, `-ldflags=${version}`, '.');
   return path;
 }
