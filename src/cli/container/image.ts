@@ -15,7 +15,12 @@ import { FIXED_NODE_VERSION, lacksSecurityFixes } from '#src/host/node-fixes.ts'
 import { currentBundleFolder, fileFingerprint, PROGRAM_ROOT } from '../bundles.ts';
 import type { InspectedContainerEngine } from './engine.ts';
 import { copyFilesToContainer, execAndCaptureOutput, proxyEnvironment } from './exec.ts';
-import { hostProgramsForImage, missingHostPrograms, rootFilesystemEntries } from './machine-programs.ts';
+import {
+  BASE_IMAGE_LAYOUT,
+  hostProgramsForImage,
+  missingHostPrograms,
+  rootFilesystemEntries,
+} from './machine-programs.ts';
 import { generatedFileTarEntries, programTarEntries } from './program-files.ts';
 
 /** The Node.js for macOS may be older than that for Linux, on which the nodes run. */
@@ -72,7 +77,8 @@ function baseFor(engine: InspectedContainerEngine): Base {
     return publicBase(engine, process.platform === 'linux' ? `lacks ${missing.join(', ')}` : 'is no Linux');
   if (engine.architecture !== process.arch) return publicBase(engine, 'has another processor than the engine');
   const programs = hostProgramsForImage();
-  const image = `kontiki/base:${tagOf([...programs].map(([path, source]) => [path, fileFingerprint(source)]))}`;
+  const files = [...programs].map(([path, source]) => [path, fileFingerprint(source)]);
+  const image = `kontiki/base:${tagOf([BASE_IMAGE_LAYOUT, files])}`;
   return {
     image,
     doing: "this machine's programs",

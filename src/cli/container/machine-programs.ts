@@ -5,11 +5,15 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { libraryPathInImage, sharedLibrariesOf } from '#src/drivers/engines/demo-image.ts';
+import { withParentFolders } from '#src/drivers/engines/parent-folders.ts';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 
 /** The path of Node.js in the image. The public base image uses the same path. */
 export const NODEJS_PATH_IN_IMAGE = '/usr/local/bin/node';
+
+/** Raise this when `rootFilesystemEntries` changes, so that a base image of an earlier release is rebuilt. */
+export const BASE_IMAGE_LAYOUT = 2;
 
 /** The programs that the image requires. Nodes build the kontiki/demo image with ldd, which is a bash script. */
 const NEEDED = 'ip nft nsenter unshare mount umount flock sh bash ldd cat sleep ln rm mkdir tar'.split(' ');
@@ -60,9 +64,9 @@ export function rootFilesystemEntries(programs: ReadonlyMap<string, string>): Ta
     content: Buffer.from(content),
     mode: 0o644,
   });
-  const folders = ['etc', 'root', 'run', 'var', 'var/log', 'usr', 'usr/bin', 'usr/lib', 'usr/lib64'];
+  const folders = ['root', 'run', 'var/log', 'usr/bin', 'usr/lib', 'usr/lib64'];
   const links = { bin: 'usr/bin', sbin: 'usr/bin', 'usr/sbin': 'bin', lib: 'usr/lib', lib64: 'usr/lib64' };
-  return [
+  return withParentFolders([
     ...folders.map((path): TarEntry => ({ path, type: 'directory' })),
     { path: 'tmp', type: 'directory', mode: 0o1777 },
     ...Object.entries(links).map(([path, target]): TarEntry => ({ path, type: 'link', target })),
@@ -70,7 +74,7 @@ export function rootFilesystemEntries(programs: ReadonlyMap<string, string>): Ta
     text('etc/passwd', 'root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/sh\n'),
     text('etc/group', 'root:x:0:\nnogroup:x:65534:\n'),
     text('etc/nsswitch.conf', 'hosts: files dns\n'),
-  ];
+  ]);
 }
 
 /** Copies each source file only once, because some systems install one large program under many names. */

@@ -32,7 +32,8 @@ const STOP_SECONDS = 60;
  */
 const MAIN = [
   `ln -sfn /proc/$PPID/root ${CONTAINER_ENGINE_FS_ROOT}`,
-  `trap 'kontiki down --data "$1"; exit' TERM INT`,
+  // A rootless engine without cgroups would leave the sleep running.
+  `trap 'kill $!; kontiki down --data "$1"; exit' TERM INT`,
   'while :; do sleep 86400 & wait $!; done',
 ].join('\n');
 /**

@@ -5,12 +5,13 @@
 import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
-import { basename, dirname } from 'node:path';
+import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
 import { DEMO_IMAGE, isDemoImage } from './demo-name.ts';
 import { WGET_SCRIPT, wgetTarEntries } from './demo-wget.ts';
+import { withParentFolders } from './parent-folders.ts';
 import type { TarEntry } from './tar.ts';
 
 const SERVER = fileURLToPath(new URL('./demo-server.js', import.meta.url));
@@ -141,14 +142,11 @@ export function demoImageTarEntries(): TarEntry[] {
       text('etc/passwd', 'root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/sh\n'),
       text('etc/group', 'root:x:0:\nnogroup:x:65534:\n'),
     ];
-    const directories = new Set(['root', 'etc', 'usr', 'proc', 'sys', 'dev']);
-    for (const { path } of files)
-      for (let above = dirname(path); above !== '.'; above = dirname(above)) directories.add(above);
-    return [
-      ...[...directories].toSorted().map((path): TarEntry => ({ path, type: 'directory' })),
+    return withParentFolders([
+      ...['root', 'proc', 'sys', 'dev'].map((path): TarEntry => ({ path, type: 'directory' })),
       { path: 'tmp', type: 'directory', mode: 0o1777 },
       ...files,
-    ];
+    ]);
   } catch (error) {
     throw new Fault(
       'RUNTIME_IMAGE_PULL',

@@ -10,6 +10,7 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { findProgram } from '../system/commands.ts';
 import { libraryPathInImage, sharedLibrariesOf } from './demo-image.ts';
+import { withParentFolders } from './parent-folders.ts';
 import type { TarEntry } from './tar.ts';
 
 /** The self-test image's name. Any version of bash works, so the tag changes only when the image's layout does. */
@@ -62,13 +63,7 @@ async function archiveOf(bash: string): Promise<AsyncIterable<Buffer>> {
     .filter((path) => existsSync(path))
     .map((path): TarEntry => ({ path: libraryPathInImage(path), type: 'copy', source: realpathSync(path) }));
   files.push({ path: BASH.slice(1), type: 'copy', source: realpathSync(bash) });
-  const directories = new Set(['etc']);
-  for (const { path } of files)
-    for (let above = dirname(path); above !== '.'; above = dirname(above)) directories.add(above);
-  const layer = await buildTarArchive([
-    ...[...directories].toSorted().map((path): TarEntry => ({ path, type: 'directory' })),
-    ...files,
-  ]);
+  const layer = await buildTarArchive(withParentFolders([{ path: 'etc', type: 'directory' }, ...files]));
   const config = {
     architecture: process.arch === 'x64' ? 'amd64' : process.arch,
     os: 'linux',
