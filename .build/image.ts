@@ -15,11 +15,12 @@ import {
   rmSync,
   statSync,
 } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, join } from 'node:path';
 import { Readable, Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { libraryPathInImage, sharedLibrariesOf, shellTarEntries } from '../src/drivers/engines/demo-image.ts';
+import { withParentFolders } from '../src/drivers/engines/parent-folders.ts';
 import { type TarEntry, streamTarArchive } from '../src/drivers/engines/tar.ts';
 import { findProgram } from '../src/drivers/system/commands.ts';
 import { DEBIAN_LAUNCHER_SCRIPT } from './debian.ts';
@@ -183,14 +184,12 @@ function entriesOf(folder: string): TarEntry[] {
     for (const name of existsSync(join(folder, 'lib')) ? readdirSync(join(folder, 'lib')) : [])
       files.push({ path: `usr/lib/${name}`, type: 'copy', source: join(folder, 'lib', name) });
   files.push(...noticeEntriesOf(files, folder));
-  const directories = new Set(['proc', 'sys', 'dev', 'run', 'var/log', DATA.slice(1), 'var', 'var/lib']);
-  for (const { path } of files)
-    for (let above = dirname(path); above !== '.'; above = dirname(above)) directories.add(above);
-  return [
-    ...[...directories].toSorted().map((path): TarEntry => ({ path, type: 'directory' })),
+  const directories = ['proc', 'sys', 'dev', 'run', 'var/log', DATA.slice(1)];
+  return withParentFolders([
+    ...directories.map((path): TarEntry => ({ path, type: 'directory' })),
     { path: 'tmp', type: 'directory', mode: 0o1777 },
     ...files,
-  ];
+  ]);
 }
 
 /** Returns the notices of the release in `folder`, and of all `files` that come from elsewhere on this machine. */
