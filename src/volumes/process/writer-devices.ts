@@ -117,7 +117,7 @@ export class VolumeDevices {
       );
       assert(used.formatted === true, 'invariant: % is recorded as used before a Pod gets it', id);
       if (type !== '') {
-        await this.#host.kernel.mountDevice(loop, type, path, [...flags, ...(diverted?.mountFlags ?? [])]);
+        await this.#host.kernel.mountDevice(loop, type, path, [...flags, ...(diverted?.mountFlagsOf(type) ?? [])]);
         diverted?.noteMount(path);
       }
       served.device = loop;

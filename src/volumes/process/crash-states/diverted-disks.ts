@@ -33,6 +33,11 @@ const MOUNT_FLAGS: Record<JournalCommits, string[]> = {
   eager: ['dirsync', 'sync'],
   reordered: [],
 };
+/**
+ * ext4 otherwise commits its journal every 5 s. That stands in for a missing sync whenever the application takes that long
+ * until its answer, so a busy machine would pass what an idle one fails. XFS has no such option for one mount.
+ */
+const NO_TIMED_COMMITS = 'commit=86400';
 
 type DivertibleVolume = Pick<FaultyVolume, 'requests' | 'file'> & { id: string };
 type KeptEvent =
@@ -40,7 +45,7 @@ type KeptEvent =
   | ({ type: 'write'; disk: number; isHeld?: true } & ChangedBlock);
 
 export interface DivertedDisk {
-  mountFlags: string[];
+  mountFlagsOf(fileSystem: string): string[];
   /** Calls `format` if the disk is blank. */
   formatIfBlank(bytes: number, format: () => Promise<void>): Promise<void>;
   noteMount(path: string): void;
@@ -209,7 +214,10 @@ class DiskSession {
         change(request, { type: 'flush', disk }, () => this.#events?.push({ type: 'flush', disk })),
       );
     return {
-      mountFlags: MOUNT_FLAGS[this.#record ?? 'late'],
+      mountFlagsOf: (fileSystem) => [
+        ...MOUNT_FLAGS[this.#record ?? 'late'],
+        ...(fileSystem === 'ext4' && this.#record !== undefined ? [NO_TIMED_COMMITS] : []),
+      ],
       noteMount: (path) => void this.#mounts.set(disk, { ...this.#mounts.get(disk), path }),
       formatIfBlank: async (bytes, format) => {
         if (!memory.isBlank) return;

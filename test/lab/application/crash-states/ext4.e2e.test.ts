@@ -50,7 +50,12 @@ find . -type f ! -size 0 -printf '%P %m %U:%G %s ' -exec sh -c 'md5sum <"$0" | c
 
 const run = promisify(execFile);
 
-async function recordWork(folder: string, store: BlockFile, commits: JournalCommits): Promise<CrashRecord> {
+async function recordWork(
+  folder: string,
+  store: BlockFile,
+  commits: JournalCommits,
+  work = WORK,
+): Promise<CrashRecord> {
   const disks = new DivertedDisks({ clock: unrefClock, isServed: () => false });
   await disks.answer({ type: 'divert', volumes: ['v'] });
   await disks.answer({ type: 'reset', record: commits });
@@ -66,9 +71,9 @@ async function recordWork(folder: string, store: BlockFile, commits: JournalComm
     await file.serve();
     const device = await attach(fuse);
     await disk.formatIfBlank(BYTES, () => format(device, 'ext4'));
-    await mountDevice(device, 'ext4', mounted, disk.mountFlags);
+    await mountDevice(device, 'ext4', mounted, disk.mountFlagsOf('ext4'));
     // The `cd` is the shell's: this process serves the disk, and must not wait for it in `spawn`.
-    await run('sh', ['-ec', `cd "$0"; ${WORK}`, mounted]);
+    await run('sh', ['-ec', `cd "$0"; ${work}`, mounted]);
     for (let events; (events = (await disks.answer({ type: 'take' }))!.events).length > 0;)
       for (const event of events)
         if (event.type !== 'write') record.add(event);
@@ -89,6 +94,28 @@ function lineOf(store: BlockFile, [path, { attributes, isDirectory, bytes, block
   for (const { index, id } of blocks) content.set(store.get(id), index * 4096);
   return `${line} ${bytes} ${hash('md5', content.subarray(0, bytes))}`;
 }
+
+// It waits for a timer of the kernel, and the `sync` of another test would disturb it.
+if (isLong)
+  needs('root, FUSE and loop devices', missingHere() === undefined, { serial: true })(
+    'with late commits, a file that is never synced does not become durable while a slow program works',
+    async (t) => {
+      const folder = mkdtempSync(join(tmpdir(), 'kontiki-ext4-'));
+      const store = new BlockFile();
+      t.teardown(() => {
+        store.close();
+        rmSync(folder, { recursive: true, force: true });
+      });
+      const record = await recordWork(
+        folder,
+        store,
+        'late',
+        'echo 1 >synced; sync synced .; echo 2 >unsynced; sleep 45',
+      );
+      const [files] = listDiskFiles(store, record.imagesAt(record.lastCut().number, []));
+      t.deepEqual([files!.has('synced'), files!.has('unsynced')], [true, false]);
+    },
+  );
 
 for (const commits of ['late', 'early'] as const)
   needs('root, FUSE and loop devices', missingHere() === undefined, { serial: true })(

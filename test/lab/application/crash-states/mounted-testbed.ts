@@ -64,7 +64,14 @@ export async function withMountedTestbed<T>(
       const disk = disks.divert({ id: 'data', requests, file })!;
       const loop = (device ??= await attach(fuse));
       await disk.formatIfBlank(BYTES, () => format(loop, 'ext4'));
-      await runVolumeCommand('mount', ['-t', 'ext4', '-o', ['X-mount.mkdir', ...disk.mountFlags].join(), loop, data]);
+      await runVolumeCommand('mount', [
+        '-t',
+        'ext4',
+        '-o',
+        ['X-mount.mkdir', ...disk.mountFlagsOf('ext4')].join(),
+        loop,
+        data,
+      ]);
       disk.noteMount(data);
       await ask({ type: 'prepare' });
     },
