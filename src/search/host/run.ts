@@ -45,6 +45,8 @@ export class HostRun implements SimSearchRun<HostStep>, ProbeSurroundings {
   #eventCount = 0;
   #sinceEvent = { steps: 0, overtakingTimers: 0 };
   #mostReplicas: number;
+  /** The event of such a deletion names no owner, so only the host's recheck can end the former owner's wait for it. */
+  #hasDeletedReleasedPod = false;
 
   static async begin(setup: HostWorldSetup, options: HostWorldOptions): Promise<HostRun> {
     const run = new HostRun(setup, options);
@@ -238,6 +240,9 @@ export class HostRun implements SimSearchRun<HostStep>, ProbeSurroundings {
       (one, at) => `${writes[at]!.verb} ${one.ok ? one.object.metadata?.name : `fails (${one.error.message})`}`,
     );
     this.note(`a request of term ${senderTerm} arrives: ${told.join(', ')}`);
+    this.#hasDeletedReleasedPod ||= results.some(
+      (one, at) => one.ok && writes[at]!.verb === 'delete' && one.object.metadata?.ownerReferences?.length === 0,
+    );
     if (senderTerm !== this.api.term && results.some(({ ok }) => ok))
       this.report('fence', `a write of term ${senderTerm} is applied in term ${this.api.term}`);
     for (const [uid, { length }] of this.#podsByOwner())
@@ -253,7 +258,7 @@ export class HostRun implements SimSearchRun<HostStep>, ProbeSurroundings {
     for (const owner of this.api.of(REPLICA_SETS).objects.values() as Iterable<ReplicaSet>) {
       const { metadata, spec, status } = owner;
       const pods = podsByOwner.get(metadata.uid) ?? [];
-      if (!probe.hasPlanned(owner, pods))
+      if (!probe.hasPlanned(owner, pods) && (hasEnded || !this.#hasDeletedReleasedPod))
         this.report('wakeUps', `${metadata.name} has not been planned since its last change, and the queue is idle`);
       if (!hasEnded) continue;
       if (pods.length !== spec?.replicas || status?.availableReplicas !== pods.length)

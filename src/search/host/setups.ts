@@ -68,6 +68,7 @@ export const SMALL_HOST_SETUPS: readonly HostWorldSetup[] = (
     { name: 'a surplus Pod that vanishes', pods: 2, events: ['removePod'] },
     { name: 'an edit', events: ['grow'], delays: 2 },
     { name: 'a released Pod', events: ['releasePod'] },
+    { name: 'a surplus Pod that is released', pods: 2, replicas: 0, traits: ['graceful'], events: ['releasePod'] },
     { name: 'work without events', traits: ['waits', 'calls'], events: ['reelect'] },
     { name: 'a deleted owner', traits: ['waits'], events: ['deleteOwner'] },
     { name: 'a replaced owner', events: ['replaceOwner'] },
