@@ -84,6 +84,17 @@ test.serial('a private site whose only Pod takes long to start is told, although
   t.regex(lines.join('\n'), /starts in 400 s.*PROBLEM site-1.example is down/s);
 });
 
+test.serial('the time without a Pod counts for an outage that only visitors show after the slow start', async (t) => {
+  const steps = 'hang roll-out hang hang hang roll-out-slowly hang hang hang roll-out-slowly wait wait heal';
+  const { lines, broken } = await describeSimCase(await load(), {
+    world: 'visits',
+    setup: { seed: 1, weights: {}, sites: [{ ...SITE, isRecreated: true, shape: 'socket server' }] },
+    steps: steps.split(' ').map((kind) => ({ do: kind, seed: 4 })),
+  });
+  t.is(broken, undefined, lines.join('\n'));
+  t.regex(lines.join('\n'), /starts in 150 s.*PROBLEM site-1.example is down/s);
+});
+
 /** Each is what a team met with release 0.7.0. */
 for (const [title, site, steps, told] of [
   ['an API fails every request', { shape: 'api' }, 'err wait wait wait', /PROBLEM \S+ is down/],

@@ -25,7 +25,7 @@ import type { CertificateStanding } from './served-certificates.ts';
 import { describeWhatVisitorsSee, findSiteFailure, type JudgedRequests } from './site-failures.ts';
 import { byAge, isSameSiteRule, mergeRecordsByRule, type ObservedRule, type SiteRuleName } from './site-rules.ts';
 import { judgeSite, verdictFieldsOf, worstSiteRuleOf } from './site-verdict.ts';
-import { readVisitors } from './site-visitors.ts';
+import { readVisitors, unservedMsOf } from './site-visitors.ts';
 import {
   downtimeMsOf,
   isStatusMisleading,
@@ -195,7 +195,8 @@ async function judgeRule(rule: ObservedRule, site: SiteFacts, reading: Reading):
   const entrance = isUnserved ? 'closed' : entranceOf(rule, site);
   const { verdict, standing } = verdictFieldsOf({ entrance, visitors: visitors.is, visits: visits.is });
   const outageOf = (): NonNullable<SiteRule['outage']> => {
-    const downtimeMs = Math.max(downtimeMsOf(rule.records), visitors.lasting?.lastedMs ?? 0);
+    const ofVisitors = visitors.lasting ? [visitors.lasting.lastedMs, unservedMsOf(rule)] : [];
+    const downtimeMs = Math.max(downtimeMsOf(rule.records), ...ofVisitors);
     if (entrance === 'closed')
       return { seen: isUnserved ? 'get error 503' : 'get a certificate error', downtimeMs, seenBy: 'objects' };
     assert(failed?.weight === 'problem', `${rule.host} is ${verdict.is}, but no request shows that`);

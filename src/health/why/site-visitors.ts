@@ -132,6 +132,12 @@ function readRefusals(
   return { is: haveSeveralPages(tallies.filter(({ status }) => status === 404)) ? 'some fail' : 'unclear', lasting };
 }
 
+/** How long every visitor has failed, also while the site had no Pod. A restart that mends nothing does not begin a new outage. */
+export function unservedMsOf({ tallies, servedAgoMs }: ObservedRule): number {
+  const since = tallies.filter(({ agoMs }) => agoMs < servedAgoMs);
+  return findLastingFailure(since, (status) => status !== SERVED)?.lastedMs ?? 0;
+}
+
 const sum = (tallies: readonly RequestTally[]): number => tallies.reduce((all, { count }) => all + count, 0);
 
 /** A Pod is not mended by getting no further requests, nor by what other Pods serve. */
