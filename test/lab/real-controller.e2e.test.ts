@@ -181,7 +181,7 @@ if (isLong) {
   test.serial('a controller that cannot start is reported with its output', async (t) => {
     const { lab, file, command } = await placeOf(t);
     const { code, stderr } = await lab.tool(...command(file({ ...SHORT, controller: { run: ['no-such-operator'] } })));
-    t.is(code, 1);
+    t.is(code, 2);
     t.regex(stderr, /the controller exited 2 times without a request[^]*no-such-operator.*not found/);
   });
 
