@@ -95,6 +95,23 @@ test.serial('the time without a Pod counts for an outage that only visitors show
   t.regex(lines.join('\n'), /starts in 150 s.*PROBLEM site-1.example is down/s);
 });
 
+test.serial(
+  'visits end an outage that they have seen, also if visitors were the first to try its new Pod',
+  async (t) => {
+    // The search found this timing.
+    const steps = `hang:318433771 wait:3407970682 roll-out-broken:34264565 wait:3006660497 wait:605576671 elect:3369879467
+    wait:2261391634 hang:3030614274 hang:2382487315 wait:2322639684 wait:1678034010
+    roll-out-slowly:2630716030 come-and-go:3055194270 wait:62116651 crawl:582420747 wait:1232249979
+    roll-out:3810881566 wait:1045616563 come-and-go:1274703972 heal:184576799`;
+    const { lines, broken } = await describeSimCase(await load(), {
+      world: 'visits',
+      setup: { seed: 1, weights: {}, sites: [SITE, { ...SITE, replicas: 3, isRecreated: true }] },
+      steps: steps.split(/\s+/).map((step) => ({ do: step.split(':')[0], seed: Number(step.split(':')[1]) })),
+    });
+    t.is(broken, undefined, lines.join('\n'));
+  },
+);
+
 /** Each is what a team met with release 0.7.0. */
 for (const [title, site, steps, told] of [
   ['an API fails every request', { shape: 'api' }, 'err wait wait wait', /PROBLEM \S+ is down/],

@@ -121,7 +121,8 @@ function failureOfVisitors(
   const detail = why === undefined || isLoop ? '' : `: ${why}`;
   const good = visits.is === 'page' && isFailureStatus(status) && error.endpoint !== '' ? visits.last : undefined;
   return {
-    seenBy: 'visitors',
+    // Visits that have failed too, and only await confirmation, can also show the end.
+    seenBy: visits.is === 'unclear' && visits.last?.verdict === 'failed' ? 'visits' : 'visitors',
     error,
     subject: isOnePage ? words`${share}, all for ${page},` : words`${share} for ${rule.host}${rule.path || '/'}`,
     result,
