@@ -35,6 +35,12 @@ class Collection {
     return this.changes[this.#released];
   }
 
+  /** The present forms of the objects whose creation the watches have not been given; undefined for one that is gone. */
+  get unseenCreations(): (KubeObject | undefined)[] {
+    const added = this.changes.slice(this.#released).filter(({ type }) => type === 'ADDED');
+    return added.map(({ object }) => this.objects.get(object.metadata!.name!));
+  }
+
   release(count = this.changes.length - this.#released): void {
     this.#released += count;
     for (const resume of this.#waiting.splice(0)) resume();

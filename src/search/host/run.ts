@@ -45,8 +45,11 @@ export class HostRun implements SimSearchRun<HostStep>, ProbeSurroundings {
   #eventCount = 0;
   #sinceEvent = { steps: 0, overtakingTimers: 0 };
   #mostReplicas: number;
-  /** The event of such a deletion names no owner, so only the host's recheck can end the former owner's wait for it. */
-  #hasDeletedReleasedPod = false;
+  /**
+   * Set once no event can tell an owner of its own write: it has deleted a Pod that was released, or a new list comes after its
+   * new Pod has left it. Only the host's recheck then ends its wait.
+   */
+  #hasWriteWithoutEvent = false;
 
   static async begin(setup: HostWorldSetup, options: HostWorldOptions): Promise<HostRun> {
     const run = new HostRun(setup, options);
@@ -188,7 +191,10 @@ export class HostRun implements SimSearchRun<HostStep>, ProbeSurroundings {
       case 'reelect':
         return () => this.#nodes[0]!.elect();
       case 'expire':
-        return () => [PODS, REPLICA_SETS].forEach((resource) => api.of(resource).expire());
+        return () => {
+          this.#hasWriteWithoutEvent ||= api.of(PODS).unseenCreations.some((pod) => !pod || !controllerOf(pod));
+          for (const resource of [PODS, REPLICA_SETS]) api.of(resource).expire();
+        };
       case 'failRead':
         return request && (() => void (api.failsNextRead = true));
       case 'throw':
@@ -240,7 +246,7 @@ export class HostRun implements SimSearchRun<HostStep>, ProbeSurroundings {
       (one, at) => `${writes[at]!.verb} ${one.ok ? one.object.metadata?.name : `fails (${one.error.message})`}`,
     );
     this.note(`a request of term ${senderTerm} arrives: ${told.join(', ')}`);
-    this.#hasDeletedReleasedPod ||= results.some(
+    this.#hasWriteWithoutEvent ||= results.some(
       (one, at) => one.ok && writes[at]!.verb === 'delete' && one.object.metadata?.ownerReferences?.length === 0,
     );
     if (senderTerm !== this.api.term && results.some(({ ok }) => ok))
@@ -258,7 +264,7 @@ export class HostRun implements SimSearchRun<HostStep>, ProbeSurroundings {
     for (const owner of this.api.of(REPLICA_SETS).objects.values() as Iterable<ReplicaSet>) {
       const { metadata, spec, status } = owner;
       const pods = podsByOwner.get(metadata.uid) ?? [];
-      if (!probe.hasPlanned(owner, pods) && (hasEnded || !this.#hasDeletedReleasedPod))
+      if (!probe.hasPlanned(owner, pods) && (hasEnded || !this.#hasWriteWithoutEvent))
         this.report('wakeUps', `${metadata.name} has not been planned since its last change, and the queue is idle`);
       if (!hasEnded) continue;
       if (pods.length !== spec?.replicas || status?.availableReplicas !== pods.length)
