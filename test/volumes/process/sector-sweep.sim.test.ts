@@ -20,8 +20,10 @@ import {
 } from '#src/search/volumes/process/sector-stories.ts';
 import { readAndCheckVolumeSnapshot } from '#src/search/volumes/process/snapshots.ts';
 import { holdersOf, moveSimPodTo, NOTICED_MS } from '#src/search/volumes/process/story-steps.ts';
+import { CHECKSUM_SLOT_BYTES } from '#src/volumes/process/checksum-page.ts';
 import { isLong } from '#test/sim/seeds.ts';
 
+const SECTOR_BYTES = 512;
 const SECTORS_PER_PAGE = 8;
 
 interface Scene {
@@ -68,14 +70,21 @@ const isLossOfData = (damage: CopyFileDamage): boolean => damage.file === 'data'
 const cases = [...new Set([...sampled, ...listed.filter(isLossOfData)])];
 
 /**
- * A zeroed `progress` is what a power cut leaves too, and a missing label or mirror what an earlier release does. A zeroed
- * sector of `data` may have had zeros.
+ * A zeroed `progress` is what a power cut leaves too, and a missing label, mirror or `checksums` what an earlier release does.
+ * A zeroed sector of `data` may have had zeros.
  */
 const isSilent = ({ file, kind }: CopyFileDamage): boolean =>
   (file === 'progress' && kind !== 'garbled' && kind !== 'unreadable') ||
   (file === 'data' && kind === 'zeroed') ||
   /^bookmark|^snapshot-manifests.*manifest$/.test(file) ||
-  (kind === 'missing' && /label|mirror|manifests/.test(file));
+  (kind === 'missing' && /label|mirror|manifests|^checksums$/.test(file));
+
+/** Zeros have the hash 0, so the zeroed checksums of blocks without content are still right. */
+function zeroesOnlyHashesOfZeros(damage: CopyFileDamage): boolean {
+  if (damage.file !== 'checksums' || damage.kind !== 'zeroed') return false;
+  const sectorOfSlot = (page: number): number => Math.floor((page * CHECKSUM_SLOT_BYTES) / SECTOR_BYTES);
+  return !listed.some((one) => one.file === 'data' && 'sector' in one && sectorOfSlot(pageOf(one)!) === damage.sector);
+}
 
 /** Whether the damage is to the stored form of this page. */
 function holdsPage(damage: CopyFileDamage, page: number, isLive: boolean): boolean {
@@ -92,7 +101,8 @@ test('the swept copy has every kind of file', (t) => {
 
 for (const [index, damage] of cases.entries()) {
   const what = `${'sector' in damage ? `sector ${damage.sector} of ` : ''}${damage.file} is ${damage.kind}`;
-  const losesPower = index % 2 === 0;
+  // `progress` is never synced, so a power cut may leave no sector to damage.
+  const losesPower = index % 2 === 0 && !(damage.file === 'progress' && damage.kind === 'garbled');
 
   if (isLong || index % 4 < 2 || isLossOfData(damage))
     test.serial(`with two copies, nothing is lost and the copy is rebuilt when ${what}`, async (t) => {
@@ -100,7 +110,7 @@ for (const [index, damage] of cases.entries()) {
         damageCopyFile(sim, { claim, victim, losesPower }, damage);
         await checkCopyRebuilt(sim, claim, victim);
         const repaired = sim.view(claim.id)!.copies[0]!.damage?.repairedBlocks ?? 0;
-        sim.expect(repaired > 0 || isSilent(damage), 'no repair is reported');
+        sim.expect(repaired > 0 || isSilent(damage) || zeroesOnlyHashesOfZeros(damage), 'no repair is reported');
       });
       t.deepEqual(violations, []);
     });
