@@ -41,7 +41,7 @@ const OTHERS: Found[] = [
   ['bookmark-overtakes-events', 'watch', 'flaky', 3],
   ['change-before-commit', 'consensus', 'flaky', 6],
   ['commit-old-term-by-counting', 'consensus', 'flaky', 9],
-  ['compaction-drops-live-key', 'consensus', 'hostile', 5],
+  ['compaction-drops-live-key', 'bank', 'hostile', 8],
   ['configuration-not-rolled-back', 'consensus', 'flaky', 45],
   ['damage-cut-like-torn-tail', 'consensus', 'hostile', 35],
   ['damaged-member-believes-heartbeat', 'consensus', 'hostile', 35],
