@@ -135,7 +135,7 @@ function readRefusals(
 /** How long every visitor has failed, also while the site had no Pod. A restart that mends nothing does not begin a new outage. */
 export function unservedMsOf({ tallies, servedAgoMs }: ObservedRule): number {
   const since = tallies.filter(({ agoMs }) => agoMs < servedAgoMs);
-  return findLastingFailure(since, (status) => status !== SERVED)?.lastedMs ?? 0;
+  return findLastingFailure(since, isFailureStatus)?.lastedMs ?? 0;
 }
 
 const sum = (tallies: readonly RequestTally[]): number => tallies.reduce((all, { count }) => all + count, 0);

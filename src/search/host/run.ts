@@ -46,7 +46,7 @@ export class HostRun implements SimSearchRun<HostStep>, ProbeSurroundings {
   #sinceEvent = { steps: 0, overtakingTimers: 0 };
   #mostReplicas: number;
   /**
-   * Set once no event can tell an owner of its own write: it has deleted a Pod that was released, or a new list comes after its
+   * Set while no event can tell an owner of its own write: it has deleted a Pod that was released, or a new list comes after its
    * new Pod has left it. Only the host's recheck then ends its wait.
    */
   #hasWriteWithoutEvent = false;
@@ -261,12 +261,19 @@ export class HostRun implements SimSearchRun<HostStep>, ProbeSurroundings {
     const { probe, controllers } = this.#nodes[0]!;
     const podsByOwner = this.#podsByOwner();
     const hasEnded = this.clock.waitMs === undefined;
-    for (const owner of this.api.of(REPLICA_SETS).objects.values() as Iterable<ReplicaSet>) {
+    const owners = [...this.api.of(REPLICA_SETS).objects.values()] as ReplicaSet[];
+    const unplanned = owners.find((owner) => !probe.hasPlanned(owner, podsByOwner.get(owner.metadata.uid) ?? []));
+    // The excuse ends with the wait, so that later wake-ups of this run are checked again.
+    if (unplanned === undefined) this.#hasWriteWithoutEvent = false;
+    else if (hasEnded || !this.#hasWriteWithoutEvent)
+      this.report(
+        'wakeUps',
+        `${unplanned.metadata.name} has not been planned since its last change, and the queue is idle`,
+      );
+    if (!hasEnded) return;
+    for (const owner of owners) {
       const { metadata, spec, status } = owner;
       const pods = podsByOwner.get(metadata.uid) ?? [];
-      if (!probe.hasPlanned(owner, pods) && (hasEnded || !this.#hasWriteWithoutEvent))
-        this.report('wakeUps', `${metadata.name} has not been planned since its last change, and the queue is idle`);
-      if (!hasEnded) continue;
       if (pods.length !== spec?.replicas || status?.availableReplicas !== pods.length)
         this.report(
           'converges',
@@ -276,7 +283,7 @@ export class HostRun implements SimSearchRun<HostStep>, ProbeSurroundings {
         this.report('converges', `${metadata.name} is not planned again after an intent without a write`);
     }
     // Listing an actor makes a plan for it.
-    if (hasEnded && this.broken === undefined && !this.throwsNext && controllers.listActors().length > 0)
+    if (this.broken === undefined && !this.throwsNext && controllers.listActors().length > 0)
       this.report('converges', 'the host keeps an actor that has nothing to do');
   }
 }
