@@ -170,6 +170,7 @@ export const DELETED_MODULES: readonly string[] = [
   'src/drivers/volume-write-thread.ts',
   'actors/container/stepper.ts',
   'actors/unstarted-scope.ts',
+  'src/api/facts/scheduling-v1alpha3.ts',
   'src/api/validation/access.ts',
   'src/api/validation/admission.ts',
   'src/api/validation/apps.ts',
