@@ -30,11 +30,8 @@ const SPLIT: Record<string, Record<string, string>> = {
   'lab/published-figures.long': { incidents: 'the experiment incidents/*', papers: 'the experiment published/*' },
   'lab/real-controller': { typescript: '*of the TypeScript operator*', kopf: 'the kopf operator*' },
   'sim/node-faults': { hostile: '*hostile seeds*' },
-  'search/worlds': {
-    seed: '*--search --seed*',
-    exhaustive: '*--search --exhaustive*',
-    mutants: '*--search --mutants*',
-  },
+  'search/planted-bugs.long': byName('core replicas volume actors', ':'),
+  'search/worlds': { seed: '*--search --seed*', exhaustive: '*--search --exhaustive*' },
   'vm/server.long': {
     'quick-leaks': '*leaks quickly*',
     'slow-leaks': '*leaks slowly*',

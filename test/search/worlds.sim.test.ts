@@ -285,7 +285,6 @@ if (isLong) {
   for (const flags of [
     ['--seed', seed, '--minutes', '5'],
     ['--exhaustive', '--minutes', '10'],
-    ['--mutants', '--seconds', '600'],
   ])
     test.serial(`kontiki sim --search ${flags.join(' ')} exits with 0`, async (t) =>
       t.is(await simCommand(['--search', ...flags]), 0),

@@ -16,6 +16,15 @@ interface MutantSearchOptions {
   print: (line: string) => void;
 }
 
+export async function searchForPlantedBug(
+  worlds: readonly SearchableSimWorld[],
+  limits: Omit<MutantSearchOptions, 'load' | 'print'>,
+): Promise<SimCounterexample | undefined> {
+  // The mistakes of a world with a graph are all within reach of its small setups.
+  const isExhaustive = worlds.every(({ graph }) => graph !== undefined);
+  return (await (isExhaustive ? searchSimWorldsExhaustively : searchSimWorldsByCoverage)(worlds, limits)).finding;
+}
+
 /**
  * `able` names the worlds in which a bug can be planted. It counts as found only if both the steps that found it and the
  * same search pass without it.
@@ -24,12 +33,8 @@ export async function searchForMutants(
   mutants: readonly { mutation: string; able: string[] }[],
   { seed, seconds, usedSeconds, between, load, print }: MutantSearchOptions,
 ): Promise<{ evidence: SimEvidence; table: object[] }> {
-  const search = async (worlds: SearchableSimWorld[], limit: number): Promise<SimCounterexample | undefined> => {
-    const options = { seed, seconds: limit, usedSeconds, between };
-    // The mistakes of a world with a graph are all within reach of its small setups.
-    const isExhaustive = worlds.every(({ graph }) => graph !== undefined);
-    return (await (isExhaustive ? searchSimWorldsExhaustively : searchSimWorldsByCoverage)(worlds, options)).finding;
-  };
+  const search = (worlds: SearchableSimWorld[], limit: number) =>
+    searchForPlantedBug(worlds, { seed, seconds: limit, usedSeconds, between });
   /** For each list of worlds, the seconds for which the search has passed without a planted bug. */
   const passedSeconds = new Map<string, number>();
   const failureWithoutBug = async (worlds: string[], finding: SimCounterexample, took: number) => {
