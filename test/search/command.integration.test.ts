@@ -108,6 +108,8 @@ test.serial('sim --search and --replay reject incompatible flags and invalid cas
     [['--search', '--profile', 'calm'], /^--profile belongs to random runs/],
     [['--search', '--world', 'core', '--mutation', 'no-dedup'], /does not take this --mutation; choose replicas/],
     [['--search', '--world', 'replicas', '--exhaustive'], /needs a world with small bounds/],
+    [['--search', '--mutants', '--world', 'volume/process'], /does not take --mutants; choose core, replicas, volume,/],
+    [['--search', '--mutants', '--world', 'log'], /^--world is 'log', which does not take --mutants/],
     [['--search', '--older', folder], /name a checkout of a release/],
     [['--replay', file, '--seed', '2'], /leave out --seed/],
     [['--replay', file], /'setup\.voters' is missing; it must be a whole number from 1 to 9/],

@@ -308,6 +308,9 @@ function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
     throw new UsageError(
       `--${ofActors} belongs to the world actors; leave out ${name === 'actors' ? parts.join(' and ') : '--world'}`,
     );
+  const withBugs = able.filter((one) => mutationsOf([one]).length > 0);
+  if (flags.values['mutants'] === true && !withBugs.includes(name))
+    throw new UsageError(`--world is '${name}', which does not take --mutants; choose ${withBugs.join(', ')}`);
   // The built-in stories run on a model of the host, so their proof needs that of the real one.
   if (name === 'actors' && flags.values['exhaustive'] === true && ofActors === undefined && parts.length === 0)
     return ['host', name];
