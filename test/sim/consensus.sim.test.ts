@@ -36,6 +36,10 @@ test('the simulator reports no violation when a candidate that crashed before pe
   t.deepEqual((await run(700_007, 'hostile', 4800)).violations, []);
 });
 
+test('a node whose clock was frozen gets time to reach the deadline of a request', async (t) => {
+  t.deepEqual((await run(20_820_027, 'hostile')).violations, []);
+});
+
 // Only in long test runs. Ordinary runs check this with a calm seed (command.integration.test.ts) and with the trace hashes of
 // SEEN_ELSEWHERE.
 if (isLong)

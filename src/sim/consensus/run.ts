@@ -18,7 +18,7 @@ import { countRunCheck, type RunCheckCounts } from '../run-checks.ts';
 import { RaftGroupFaultInjector } from './faults.ts';
 import { mustRejoinRaftGroup, SimRaftGroup } from './group.ts';
 import { type ConsensusSimParams, randomConsensusSimParams } from './knobs.ts';
-import { createRaftGroupWorkload, type RaftGroupWorkload } from './workload.ts';
+import { createRaftGroupWorkload, type RaftGroupWorkload, answerWithinMs } from './workload.ts';
 import { hasQuorumTo, NAME_QUORUMS_ADVICE, namedQuorumsOf } from '../cores/quorums.ts';
 
 /** The description of a simulator run, from which it can be replayed completely or in part. */
@@ -269,11 +269,10 @@ export async function healAndCheckRaftGroup(
   }
   await group.demand('clients still wait for answers', recoveryMs, () => workload.isIdle());
   await group.demand('a last write did not come to every watcher', recoveryMs, probe.done);
-  await group.demand('a request has no answer', recoveryMs, () => {
-    const overdue = workload.overdue();
-    if (overdue !== undefined) group.report({ kind: 'liveness', message: overdue });
-    return workload.isIdle();
-  });
+  await group.demand('a request has no answer', recoveryMs, () => workload.isIdle());
+  // A node whose clock was frozen until the faults ended has not reached the request's deadline yet.
+  const overdue = workload.overdue();
+  if (overdue !== undefined) await group.demand(overdue, answerWithinMs, () => workload.overdue() === undefined);
   // No client renews its leases any more.
   await group.demand('leases of clients that are gone have not run out', recoveryMs, () => noLeases(group));
   if (group.knobs.forgetful !== undefined) {

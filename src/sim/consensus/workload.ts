@@ -396,7 +396,7 @@ class Workload implements RaftGroupWorkload {
 }
 
 /** The time within which a fault-free node either responds or times out. */
-const answerWithinMs = 6000;
+export const answerWithinMs = 6000;
 
 function listOf(text: string | undefined): string[] {
   return text === undefined || text === '' ? [] : text.split(' ');
