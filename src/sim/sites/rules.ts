@@ -25,6 +25,8 @@ import { formatSiteCounts } from './story.ts';
 
 /** Replica counts that change again within this time are reported only once. */
 const CALM_MS = 400;
+/** A site that has not carried out a smaller share within this time is taken to have skipped it for a later one. */
+const SHRINK_MS = 5000;
 
 export class FederationInvariantChecks {
   readonly running: Running;
@@ -36,6 +38,8 @@ export class FederationInvariantChecks {
    */
   readonly #reached = new Map<SiteWorkloadName, number>();
   readonly #placements = new Map<string, ClusterPlacementRecord>();
+  /** Smaller shares that a site may still carry out, even if a later placement has raised them again. */
+  #shrinking: { workload: SiteWorkloadName; site: SimSite; replicas: number; untilMs: number }[] = [];
   #revision = -1;
   #isFounded = false;
   #reported = '';
@@ -117,6 +121,10 @@ export class FederationInvariantChecks {
     this.running.poll();
     this.#checkIdentities();
     this.#checkPlacements();
+    this.#shrinking = this.#shrinking.filter(
+      ({ workload, site, replicas, untilMs }) =>
+        this.#sites.world.nowMs() < untilMs && this.running.podsOf(site, workload).length > replicas,
+    );
     if (this.#isFounded) for (const workload of SITE_WORKLOAD_NAMES) this.#checkNumber(workload);
     this.#report();
   }
@@ -151,6 +159,8 @@ export class FederationInvariantChecks {
     const shares = Object.entries(this.#placements.get(federationKeyOfWorkload(workload))?.shares ?? {});
     const isThere = ([name, { replicas }]: (typeof shares)[number]): boolean => {
       const site = this.#sites.all.find((one) => one.name === name)!;
+      if (this.#shrinking.some((one) => one.workload === workload && one.site === site && one.replicas < replicas))
+        return false;
       return !this.#sites.lost.has(site) && this.running.podsOf(site, workload).length >= replicas;
     };
     return shares.reduce((sum, [, { replicas }]) => sum + replicas, 0) >= wanted && shares.every(isThere);
@@ -181,6 +191,12 @@ export class FederationInvariantChecks {
   #compare(key: string, before: ClusterPlacementRecord, now: ClusterPlacementRecord): void {
     if (now.uid !== before.uid) return;
     countRunCheck(this.#sites.applied, 'placements');
+    const workload = SITE_WORKLOAD_NAMES.find((name) => federationKeyOfWorkload(name) === key);
+    for (const site of this.#sites.all) {
+      const replicas = now.shares[site.name]?.replicas ?? 0;
+      if (workload !== undefined && replicas < (before.shares[site.name]?.replicas ?? 0))
+        this.#shrinking.push({ workload, site, replicas, untilMs: this.#sites.world.nowMs() + SHRINK_MS });
+    }
     if (now.generation < before.generation) {
       const message = `the placement of ${key} is that of generation ${now.generation} again, after ${before.generation}`;
       this.#sites.report({ kind: 'lost', message });
