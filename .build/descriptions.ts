@@ -1,6 +1,6 @@
 /**
  * Generates .cache/descriptions.json, the texts of `kubectl explain`, from the type declarations of
- * @kubernetes/client-node. It runs once after installation (.build/ensure-modules), and its output is not committed.
+ * @kubernetes/client-node. .build/ensure-modules runs it when the types or the packages change, and its output is not committed.
  * Each key is a full type name, or a type name and a field joined by '.'.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -10,6 +10,7 @@ import { API_TYPE_SCHEMAS } from '#src/api/facts/facts.ts';
 
 const MODELS = fileURLToPath(new URL('../node_modules/@kubernetes/client-node/dist/gen/models/', import.meta.url));
 const TARGET = fileURLToPath(new URL('../.cache/descriptions.json', import.meta.url));
+const TYPE_NAMES = new Set(API_TYPE_SCHEMAS.keys());
 
 /**
  * Returns the client-node class names to try for a type. For io.k8s.api.core.v1.Event they are CoreV1Event (used where
@@ -18,7 +19,10 @@ const TARGET = fileURLToPath(new URL('../.cache/descriptions.json', import.meta.
 function candidates(typeName: string): string[] {
   const [kind = '', version = '', group = ''] = typeName.split('.').toReversed();
   const capital = (text: string): string => `${text[0]?.toUpperCase() ?? ''}${text.slice(1)}`;
-  return [`${capital(group)}${capital(version)}${kind}`, `${capital(version)}${kind}`];
+  const qualified = `${capital(group)}${capital(version)}${kind}`;
+  // A type that is newer than client-node must not get the texts of its namesake in meta, such as Condition.
+  const isTaken = group !== 'meta' && TYPE_NAMES.has(`io.k8s.apimachinery.pkg.apis.meta.${version}.${kind}`);
+  return isTaken ? [qualified] : [qualified, `${capital(version)}${kind}`];
 }
 
 function clean(comment: string): string {
@@ -41,7 +45,7 @@ function textsOf(source: string, typeName: string, texts: Record<string, string>
 }
 
 const texts: Record<string, string> = {};
-for (const typeName of API_TYPE_SCHEMAS.keys()) {
+for (const typeName of TYPE_NAMES) {
   const file = candidates(typeName)
     .map((name) => `${MODELS}${name}.d.ts`)
     .find((path) => existsSync(path));
