@@ -21,7 +21,7 @@ const ofGate = (gate: string, ...fields: string[]): Record<string, DisabledField
   Object.fromEntries(fields.map((field) => [field, { gate }]));
 
 const CGROUP_NAMESPACE: DisabledField = {
-  gate: 'KEP-5714',
+  gate: 'CgroupNamespacesSupport',
   instead: 'remove it if the container engine may choose the cgroup namespace',
 };
 /** Without these fields, the scheduler would hand out more of a shared counter than there is. */
