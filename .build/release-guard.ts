@@ -19,7 +19,16 @@ export function whyNotReleasable(root: string, tag: string): string | undefined 
   if (git('tag', '--list', tag) !== git('tag', '--list', tag, '--points-at', 'HEAD'))
     return `the tag ${tag} names another commit; check it out, or raise the version`;
   const changes = git('status', '--porcelain');
+  if (changes.includes(LEDGER_FOLDER)) return `${LEDGER_FOLDER} has new results of long tests; commit them`;
   return changes === '' ? undefined : `these files differ from the commit; commit or remove them:\n${changes}`;
+}
+
+/** With an outdated `lastRelease`, the passes of the release before would count for this one. */
+export function whyLastReleaseIsOutdated(root: string, lastRelease: string): string | undefined {
+  const args = ['tag', '--list', 'v[0-9]*', '--merged', 'HEAD^', '--no-merged', lastRelease, '--sort=-version:refname'];
+  const [later] = execFileSync('git', args, { cwd: root, encoding: 'utf8' }).split('\n');
+  if (later === '') return undefined;
+  return `LAST_RELEASE is ${lastRelease}, but ${later} came later; raise it in test/support/earlier-release.ts`;
 }
 
 /** Names the parts of a long suite that have not passed on a commit after `lastRelease`, or returns undefined. */

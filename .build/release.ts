@@ -12,7 +12,13 @@ import { LAST_RELEASE } from '../test/support/earlier-release.ts';
 import { listBundled } from './bundled-list.ts';
 import { writeChecksums } from './checksums.ts';
 import { missingImageTools } from './image.ts';
-import { whyFiguresAreStale, whyNodeIsBehind, whyNotReleasable, whyTestsAreStale } from './release-guard.ts';
+import {
+  whyFiguresAreStale,
+  whyLastReleaseIsOutdated,
+  whyNodeIsBehind,
+  whyNotReleasable,
+  whyTestsAreStale,
+} from './release-guard.ts';
 
 const ROOT = fileURLToPath(new URL('../', import.meta.url));
 const TARGET = join(ROOT, 'build/release');
@@ -26,6 +32,7 @@ const [tag, ...others] = process.argv.slice(2).filter((word) => word !== '--test
 if (tag === undefined || others.length > 0) refuse("give one tag, as in 'npm run release -- v1.2.3'");
 const reason =
   whyNotReleasable(ROOT, tag) ??
+  whyLastReleaseIsOutdated(ROOT, LAST_RELEASE) ??
   whyTestsAreStale(readLongSuite(), LAST_RELEASE) ??
   whyFiguresAreStale(join(ROOT, 'test/bench/kept'), tag.slice(1)) ??
   whyNodeIsBehind(ROOT);

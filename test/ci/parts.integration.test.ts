@@ -8,7 +8,7 @@ import { type PartRequest, runInParts } from '#test/scripts/parts.ts';
 import { LEDGER_FOLDER, PassLedger } from '#test/scripts/pass-ledger.ts';
 import { needs } from '#test/support/needs.ts';
 import { onPath } from '#test/support/on-path.ts';
-import { whyTestsAreStale } from '../../.build/release-guard.ts';
+import { whyLastReleaseIsOutdated, whyTestsAreStale } from '../../.build/release-guard.ts';
 
 const withGit = needs('git', onPath('git') !== undefined, { serial: true });
 const SKIPS = `require(${JSON.stringify(join(import.meta.dirname, '../support/skipped.ts'))}).noteSkipped('qemu')`;
@@ -23,6 +23,7 @@ function suiteOf(t: ExecutionContext, programs: Record<string, string>) {
   edit('first');
   mkdirSync(join(root, LEDGER_FOLDER), { recursive: true });
   writeFileSync(join(root, LEDGER_FOLDER, 'tiny.txt'), '');
+  writeFileSync(join(root, '.gitignore'), 'ran\n.cache\n');
   git('add', '.');
   git('commit', '-qm', 'first');
   const parts = Object.entries(programs).map(([name, program]) => ({
@@ -95,6 +96,52 @@ withGit(
     t.is(whyTestsAreStale({ ...suite, parts: suite.parts.slice(2, 3) }, released), undefined);
   },
 );
+
+withGit('a part that has failed gets its seed again, until it passes on a commit', async (t) => {
+  const { run, git, edit, suite } = suiteOf(t, {
+    a: "process.exit(Number(fs.readFileSync('ran') + fs.readFileSync('source') === 'a:2 first'))",
+  });
+  await run({ seed: '1' });
+  for (const seed of ['2', '3', '1']) t.like(await run({ seed }), { code: 1, ran: 'a:2' });
+  edit('second');
+  await run({ seed: '4' });
+  t.is(new PassLedger(suite).ages().size, 0);
+  git('commit', '-qam', 'second');
+  t.like(await run({ seed: '4' }), { code: 0, ran: 'a:2 a:4' });
+  t.is(new PassLedger(suite).ages().size, 1);
+});
+
+withGit('a release is refused if one has been tagged since LAST_RELEASE', (t) => {
+  const { git, suite } = suiteOf(t, {});
+  for (const tag of ['v1.0.0', 'v1.1.0', 'v1.2.0']) {
+    git('commit', '--allow-empty', '-qm', tag);
+    git('tag', tag);
+  }
+  t.regex(whyLastReleaseIsOutdated(suite.root, 'v1.0.0') ?? '', /but v1\.1\.0 came later/);
+  t.is(whyLastReleaseIsOutdated(suite.root, 'v1.1.0'), undefined);
+});
+
+withGit('a pass beside a file that git lacks does not count for the commit', async (t) => {
+  const { run, suite } = suiteOf(t, { a: '' });
+  writeFileSync(join(suite.root, 'forgotten'), '');
+  t.like(await run(), { code: 0 });
+  t.is(new PassLedger(suite).ages().size, 0);
+});
+
+for (const [when, program] of [
+  ['the sources differ from the commit', "fs.writeFileSync('source', 'second'); process.exit(1)"],
+  [
+    'the part is then interrupted',
+    "console.log('✘ [fail]: a'); process.kill(process.ppid); setTimeout(() => {}, 60_000)",
+  ],
+] as const)
+  withGit(`a failure ends an earlier pass, even if ${when}`, async (t) => {
+    const { run, git, suite } = suiteOf(t, { a: program });
+    const ledger = new PassLedger(suite);
+    ledger.record('a', { commit: git('rev-parse', '--short=12', 'HEAD'), seconds: 1 });
+    await run();
+    t.is(ledger.ages().size, 0);
+  });
 
 for (const [when, program] of [
   ['it is interrupted', 'process.kill(process.ppid); setTimeout(() => {}, 60_000)'],

@@ -2,6 +2,8 @@
  * The parts of `npm run test:long`: each `*.long.test.ts`, and each test file that does more in a long run, which it
  * learns from test/sim/seeds.ts. The other files would only repeat `npm run test:all`.
  */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { tierOf } from '#test/runner/tiers.ts';
 import { readImports } from './imports.ts';
@@ -43,6 +45,11 @@ const SPLIT: Record<string, Record<string, string>> = {
 };
 
 function partsOf(file: string): SuitePart[] {
+  const hiding = /\b(?:test|serial)\.(?:only|skip|skipIf|runIf|todo|failing)\b/.exec(
+    readFileSync(join(ROOT, file), 'utf8'),
+  );
+  if (hiding !== null)
+    throw new Error(`${file} has ${hiding[0]}, so its pass would not cover all its tests; remove it, or use needs()`);
   const name = file.slice('test/'.length).replace(/(?:\.(?:sim|integration|e2e))?\.test\.ts$/, '');
   const matching = (patterns: string[]) => () => [
     'node_modules/.bin/ava',
@@ -58,7 +65,9 @@ function partsOf(file: string): SuitePart[] {
   ];
 }
 
-const environment = (seed: number): Record<string, string> => ({
+const environment = (seed: number): NodeJS.ProcessEnv => ({
+  // A package that was built earlier may be of another commit.
+  KONTIKI_RELEASE: undefined,
   KONTIKI_SEEDS: '200',
   KONTIKI_PROPERTY_SEED: String(seed),
 });

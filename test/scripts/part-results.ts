@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { COMMIT_DIGITS, LEDGER_FOLDER } from './pass-ledger.ts';
 
@@ -36,9 +36,13 @@ export class PartResults {
     writeJson(seedFile, this.seed);
   }
 
-  /** Undefined if the sources differ from their commit. */
-  get commit(): string | undefined {
-    return this.#sources.length === COMMIT_DIGITS ? this.#sources : undefined;
+  get commit(): string {
+    return this.#sources.slice(0, COMMIT_DIGITS);
+  }
+
+  /** False if the sources differ from their commit. */
+  get isCommitted(): boolean {
+    return this.#sources === this.commit;
   }
 
   /** False once the sources have changed. */
@@ -59,12 +63,19 @@ export class PartResults {
   }
 }
 
-/** Returns the commit, followed by a hash of the uncommitted changes to tracked files if there are any. */
+/** Returns the commit, followed by a hash of the uncommitted changes and new files if there are any. */
 function identifySources(root: string): string {
   const git = (...args: string[]): string =>
     execFileSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: Infinity }).trim();
   const commit = git('rev-parse', 'HEAD').slice(0, COMMIT_DIGITS);
-  const changes = git('diff', '--no-ext-diff', 'HEAD', '--', `:!${LEDGER_FOLDER}`);
+  const paths = ['--', `:!${LEDGER_FOLDER}`];
+  const untracked = git('ls-files', '-z', '--others', '--exclude-standard', ...paths)
+    .split('\0')
+    .filter(Boolean);
+  const versions = untracked.map(
+    (path) => `${path} ${lstatSync(join(root, path), { throwIfNoEntry: false })?.mtimeMs}`,
+  );
+  const changes = git('diff', '--no-ext-diff', 'HEAD', ...paths) + versions.join();
   return changes === '' ? commit : `${commit}+${hash('sha256', changes).slice(0, 8)}`;
 }
 

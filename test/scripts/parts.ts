@@ -14,6 +14,8 @@ import { PassLedger } from './pass-ledger.ts';
 const PART_MINUTES_MAX = 90;
 const RUN_MINUTES_MAX = 10_000;
 const FAILURE_LINES = 80;
+/** How AVA reports a failed test while others still run. */
+const FAILED_TEST = '✘ [fail]';
 const SEED_MAX = 1_000_000;
 
 export interface SuitePart {
@@ -28,7 +30,7 @@ export interface Suite {
   /** The checkout. */
   root: string;
   parts: readonly SuitePart[];
-  environment?(seed: number): Record<string, string>;
+  environment?(seed: number): NodeJS.ProcessEnv;
 }
 
 /** The options for `parseArgs`; test/README.md explains them. */
@@ -62,9 +64,12 @@ export async function runInParts(suite: Suite, request: PartRequest, print = con
   print(`test:${suite.name} with --seed ${results.seed}; results and logs are in ${results.folder}`);
   const ledger = new PassLedger(suite);
   if (!list) {
-    if (results.commit === undefined) print('the sources differ from their commit, so no pass counts for a release');
+    if (!results.isCommitted) print('git status shows changes or new files, so no pass counts for a release');
     const run = { suite, results, ledger, print };
-    const due = chosen.filter(({ name }) => again || results.read(name)?.outcome !== 'passed');
+    const recorded = ledger.ages();
+    const isDone = (name: string): boolean =>
+      results.read(name)?.outcome === 'passed' && (!results.isCommitted || recorded.get(name) === 0);
+    const due = chosen.filter(({ name }) => again || !isDone(name));
     await runParts(run, stalestFirst(run, due), { jobs: Number(jobs), budgetMs: Number(minutes) * 60_000 });
   }
   const rows = chosen.map(({ name }) => ({ name, result: results.read(name) }));
@@ -130,17 +135,18 @@ async function runParts(
   const waiting = parts.values();
   const work = async (): Promise<void> => {
     for (const part of waiting) {
+      if (stopped.signal.aborted) return;
       if (performance.now() + (passes.get(part.name)?.seconds ?? 0) * 1000 > endMs) continue;
       print(`--- ${part.name}`);
-      const result = await runPart(run, part, stopped.signal);
-      if (stopped.signal.aborted) return;
+      const result = await runPartAndRecordFailure(run, part, stopped.signal);
+      if (result === undefined) return;
       if (!results.isCurrent()) {
         print(`the sources changed while ${part.name} ran, so its result does not count`);
         return stop();
       }
       results.write(part.name, result);
-      if (commit !== undefined && result.outcome !== 'skipped')
-        ledger.record(part.name, result.outcome === 'passed' ? { commit, seconds: result.seconds } : undefined);
+      if (results.isCommitted && result.outcome === 'passed')
+        ledger.record(part.name, { commit, seconds: result.seconds });
       if (result.outcome === 'failed')
         print(readFileSync(results.pathOf(part.name, 'log'), 'utf8').split('\n').slice(-FAILURE_LINES).join('\n'));
       print(formatRow(part.name, result));
@@ -153,8 +159,30 @@ async function runParts(
   process.off('SIGINT', stop).off('SIGTERM', stop);
 }
 
-async function runPart({ suite, results, print }: Run, part: SuitePart, signal: AbortSignal): Promise<PartResult> {
-  const { seed } = results;
+/** Plays the seed of an earlier failure first. A failure is recorded whatever the state of the sources: at worst that costs a run. */
+async function runPartAndRecordFailure(
+  run: Run,
+  part: SuitePart,
+  signal: AbortSignal,
+): Promise<PartResult | undefined> {
+  const { results, ledger, print } = run;
+  let result: PartResult | undefined;
+  for (const seed of new Set([ledger.read().get(part.name)?.failedSeed ?? results.seed, results.seed])) {
+    if (seed !== results.seed) print(`first with --seed ${seed}, with which it has failed`);
+    result = await runPart(run, part, { seed, signal });
+    if (result?.outcome === 'failed')
+      ledger.record(part.name, { commit: results.commit, seconds: result.seconds, failedSeed: seed });
+    if (result?.outcome !== 'passed') break;
+  }
+  return result;
+}
+
+/** Returns undefined if the part was stopped before any of its tests had failed. */
+async function runPart(
+  { suite, results, print }: Run,
+  part: SuitePart,
+  { seed, signal }: { seed: number; signal: AbortSignal },
+): Promise<PartResult | undefined> {
   const skipped = results.pathOf(part.name, 'skipped');
   rmSync(skipped, { force: true });
   const log = openSync(results.pathOf(part.name, 'log'), 'w');
@@ -172,6 +200,7 @@ async function runPart({ suite, results, print }: Run, part: SuitePart, signal: 
   signal.removeEventListener('abort', kill);
   const seconds = Math.round((performance.now() - startedMs) / 1000);
   if (child.killed) print(`${part.name} was stopped after ${seconds} s`);
+  if (signal.aborted && !readFileSync(results.pathOf(part.name, 'log'), 'utf8').includes(FAILED_TEST)) return undefined;
   const needs = readSkipped(skipped);
   if (child.exitCode !== 0 || child.killed) return { outcome: 'failed', seconds, needs };
   return { outcome: needs.length > 0 ? 'skipped' : 'passed', seconds, needs };

@@ -1,5 +1,5 @@
 /**
- * The tracked file that says at which commit each part of a long suite last passed, and how many seconds it took. It has a
+ * The tracked file that says at which commit each part of a long suite last passed or failed, and how many seconds it took. It has a
  * line for each part, so that git can merge the runs of several machines.
  */
 import { execFileSync } from 'node:child_process';
@@ -8,11 +8,13 @@ import { join } from 'node:path';
 
 export const LEDGER_FOLDER = 'test/passed';
 export const COMMIT_DIGITS = 12;
-const LINE = new RegExp(`^([0-9a-f]{${COMMIT_DIGITS}}) +(\\d+) s  (\\S+)$`);
+const LINE = new RegExp(`^([0-9a-f]{${COMMIT_DIGITS}}) +(\\d+) s  (\\S+)(?: FAILED with seed (\\d+))?$`);
 
-export interface Pass {
+export interface LedgerEntry {
   commit: string;
   seconds: number;
+  /** Set if the part has failed. A pass with another seed would not show that the fault is mended. */
+  failedSeed?: number;
 }
 
 export class PassLedger {
@@ -24,26 +26,25 @@ export class PassLedger {
     this.#file = join(root, LEDGER_FOLDER, `${name}.txt`);
   }
 
-  read(): Map<string, Pass> {
+  read(): Map<string, LedgerEntry> {
     const lines = existsSync(this.#file) ? readFileSync(this.#file, 'utf8').split(/\r?\n/).filter(Boolean) : [];
     return new Map(
       lines.map((line) => {
-        const [, commit, seconds, part] = LINE.exec(line) ?? [];
+        const [, commit, seconds, part, seed] = LINE.exec(line) ?? [];
         if (commit === undefined || part === undefined)
           throw new Error(`${this.#file} has the line '${line}', which is not 'COMMIT SECONDS s  PART'; delete it`);
-        return [part, { commit, seconds: Number(seconds) }];
+        return [part, { commit, seconds: Number(seconds), ...(seed !== undefined && { failedSeed: Number(seed) }) }];
       }),
     );
   }
 
-  /** Without `pass` the part has failed, and its earlier pass counts no more. */
-  record(part: string, pass: Pass | undefined): void {
-    const passes = this.read();
-    if (pass === undefined) passes.delete(part);
-    else passes.set(part, pass);
-    const lines = [...passes]
+  record(part: string, entry: LedgerEntry): void {
+    const lines = [...this.read().set(part, entry)]
       .toSorted(([a], [b]) => (a < b ? -1 : 1))
-      .map(([name, { commit, seconds }]) => `${commit} ${String(seconds).padStart(5)} s  ${name}\n`);
+      .map(([name, { commit, seconds, failedSeed }]) => {
+        const failure = failedSeed === undefined ? '' : ` FAILED with seed ${failedSeed}`;
+        return `${commit} ${String(seconds).padStart(5)} s  ${name}${failure}\n`;
+      });
     const draft = `${this.#file}.${process.pid}`;
     writeFileSync(draft, lines.join(''));
     renameSync(draft, this.#file);
@@ -57,7 +58,8 @@ export class PassLedger {
     const range = after === undefined ? 'HEAD' : `${after}..HEAD`;
     const listed = execFileSync('git', ['rev-list', range], { cwd: this.#root, encoding: 'utf8', maxBuffer: Infinity });
     const history = listed.split('\n').map((commit) => commit.slice(0, COMMIT_DIGITS));
-    const ages = [...this.read()].map(([part, { commit }]) => [part, history.indexOf(commit)] as const);
+    const passes = [...this.read()].filter(([, { failedSeed }]) => failedSeed === undefined);
+    const ages = passes.map(([part, { commit }]) => [part, history.indexOf(commit)] as const);
     return new Map(ages.filter(([, age]) => age >= 0));
   }
 }

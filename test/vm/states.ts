@@ -2,6 +2,7 @@
  * The saved states from which the stories begin. Each is made when it is first needed. With KONTIKI_VM=FOLDER, disks,
  * packages and states stay there, and the next run begins from them.
  */
+import { execFileSync } from 'node:child_process';
 import {
   existsSync,
   globSync,
@@ -40,9 +41,21 @@ export const canRunGuest = (architecture: Architecture): boolean =>
 export function guestOfTestFile(test: TestFn, architecture: Architecture): Guest {
   const kept = process.env['KONTIKI_VM'];
   const guest = new Guest(kept ? join(kept, architecture) : mkdtempSync(join(tmpdir(), 'kt-vm-')), architecture);
+  if (kept) discardStatesOfOtherSources(guest);
   test.afterEach.always(() => guest.cutPower());
   test.after.always(() => kept || rmSync(guest.folder, { recursive: true }));
   return guest;
+}
+
+function discardStatesOfOtherSources({ folder, path }: Guest): void {
+  const packaged = ['src', 'actors', 'cluster-config', '.build', 'package-lock.json'];
+  const git = (command: string): string =>
+    execFileSync('git', [command, 'HEAD', '--', ...packaged], { cwd: PROJECT, encoding: 'utf8', maxBuffer: Infinity });
+  const sources = LAST_RELEASE + git('ls-tree') + git('diff');
+  if (existsSync(path('sources')) && readFileSync(path('sources'), 'utf8') === sources) return;
+  for (const name of ['today', 'earlier', 'disk.qcow2']) rmSync(path(name), { recursive: true, force: true });
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(path('sources'), sources);
 }
 
 async function makeDisk({ folder, architecture, path }: Guest): Promise<void> {
