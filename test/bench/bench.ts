@@ -54,7 +54,7 @@
  *   npm run bench -- crash-states [--quick]      crash states a minute with Redis, compared with docker run, and whole runs; 13 minutes, needs Docker and the images of .ci/images
  *   npm run bench -- node [--quick] [--only starts,restart,idle]      Pods compared with docker run and Swarm, 5 minutes; needs Docker
  *
- * `--keep` stores a run in kept/, unless it failed or its peer was far slower than in the stored run. It then writes the
+ * `--keep` stores a run in kept/, unless it failed or, for summary and kubernetes, its peer was far slower than before. It then writes the
  * stored figures into the manual, as `npm run bench -- publish` does (published-figures.ts). `--repeat 3` gives the
  * medians of three runs; a benchmark that measures once needs it before its figures are published.
  *
@@ -78,7 +78,7 @@ import { notifyBench } from './notify.ts';
 import { visitsBench } from './visits.ts';
 import { databaseBench } from './database.ts';
 import { dnsBench } from './dns.ts';
-import { runPrinted } from './printed-runs.ts';
+import { requirePublishable, runPrinted } from './printed-runs.ts';
 import { publishFigures } from './published-figures.ts';
 import { sizingBench } from './sizing.ts';
 import { federationBench } from './federation.ts';
@@ -192,6 +192,7 @@ if (values.beside !== undefined || values.control)
 if (values.keep || values.repeat !== '1') {
   const args = process.argv.slice(2).filter((one) => one !== '--keep');
   const keepAs = values.keep ? [positionals[0], ...comparison.only].join('-') : undefined;
+  if (keepAs !== undefined) requirePublishable(keepAs, values);
   await runPrinted(args, { repeat: values.repeat, keepAs });
   if (values.keep) publishFigures();
   process.exit();

@@ -62,13 +62,6 @@ export async function runComparison(comparison: Comparison, options: ComparisonO
     throw new Error(
       `--keep needs a whole run of ${KEPT_ROUNDS_MIN} rounds or more; leave out --quick, --only and sizes`,
     );
-  if (keep) requireCommittedSource();
-
-  const earlier = beside === undefined ? undefined : prepareEarlierCheckout(beside);
-  bundleCheckout(OWN_CHECKOUT);
-  const sides = [KONTIKI, ...comparison.others];
-  if (options.control && !sides.includes(CONTROL)) sides.push(CONTROL);
-  if (earlier) sides.push({ role: 'earlier', name: earlier.commit.slice(0, 8), checkout: earlier.checkout });
   const source = describeRun([
     name,
     ...(count === ROUNDS ? [] : ['--rounds', String(count)]),
@@ -76,6 +69,13 @@ export async function runComparison(comparison: Comparison, options: ComparisonO
     ...(beside === undefined ? [] : ['--beside', beside]),
   ]);
   const { version, commit, machine } = source;
+  if (keep) requireCommittedSource(commit);
+
+  const earlier = beside === undefined ? undefined : prepareEarlierCheckout(beside);
+  bundleCheckout(OWN_CHECKOUT);
+  const sides = [KONTIKI, ...comparison.others];
+  if (options.control && !sides.includes(CONTROL)) sides.push(CONTROL);
+  if (earlier) sides.push({ role: 'earlier', name: earlier.commit.slice(0, 8), checkout: earlier.checkout });
   console.log(`Hardware: ${machine}\nKontiki: ${version}, ${commit.slice(0, 8)}, on Node ${process.versions.node}`);
   for (const peer of new Set(rows.map((one) => one.peer))) console.log(`Peer: ${peer}`);
   console.log(`Rounds: ${count}\n`);
@@ -96,6 +96,7 @@ export async function runComparison(comparison: Comparison, options: ComparisonO
     tables: [comparisonTable(rows, sides, rounds.samples)],
     rows: Object.fromEntries(rows.map(({ title, peer }) => [title, { beside: peer, ...rounds.samples.get(title) }])),
   };
+  if (keep) requireCommittedSource(commit);
   const file = keptRunFile(name);
   const { lines, isValid } = judgeAndKeep(run, { file, rows, failures: rounds.failures, keep });
   console.log(`\nThe run took ${formatElapsed(performance.now() - beganMs)}.\n${lines.join('\n')}`);

@@ -224,6 +224,8 @@ export async function outageBench({
         lost = event.staysUp === true ? undefined : victim;
       }
       print(event, reports);
+      if (reports.some(({ lostWrites }) => lostWrites > 0))
+        throw new Error(`${event.title}: acknowledged writes were lost`);
     }
   } catch (error) {
     for (const machine of machines.all) console.error(`${machine.name}:\n${machine.log().slice(-3000)}`);

@@ -1,6 +1,6 @@
 /** What is published of a benchmark that is repeated. */
 import test from 'ava';
-import { medianTables } from './printed-runs.ts';
+import { requirePublishable, medianTables } from './printed-runs.ts';
 
 const runsOf = (...rows: string[][]) => rows.map((cells) => [[['Work', 'Time', 'Size'], cells]]);
 
@@ -21,4 +21,13 @@ test('a median hides no loss that only one run has counted', (t) => {
 
 test('runs with different rows have no median', (t) => {
   t.throws(() => medianTables(runsOf(['a'], ['b'], ['a'])), { message: /different rows/ });
+});
+
+test('--keep refuses a single or shortened run, and a median of worst cases', (t) => {
+  const whole = { quick: false, repeat: '1' };
+  t.throws(() => requirePublishable('sizing', whole), { message: /add --repeat 3/ });
+  t.notThrows(() => requirePublishable('sizing', { ...whole, repeat: '3' }));
+  t.notThrows(() => requirePublishable('outage', whole));
+  for (const flags of [{ quick: true }, { rounds: '1' }, { trials: '3' }, { repeat: '3' }])
+    t.throws(() => requirePublishable('outage', { ...whole, ...flags }), { message: /leave out/ });
 });

@@ -4,20 +4,44 @@ import { once } from 'node:events';
 import { describeRun, keptRunFile, requireCommittedSource, writeKeptRun } from './kept-runs.ts';
 import { formatTable, parseTables, type Table } from './markdown-tables.ts';
 
+/** The runs whose figures already sum up several rounds. */
+const WITH_ROUNDS = new Set([
+  'backups-restic',
+  'consensus-failover',
+  'ingress',
+  'outage',
+  'volumes-bytes',
+  'volumes-database',
+]);
+const KEPT_TRIALS_MIN = 5;
+
+/** Throws unless each figure will be of several full rounds, as the manual says. */
+export function requirePublishable(
+  name: string,
+  { quick, repeat, rounds, trials }: { quick: boolean; repeat: string; rounds?: string; trials?: string },
+): void {
+  if (quick || rounds !== undefined || Number(trials) < KEPT_TRIALS_MIN)
+    throw new Error(`--keep needs a whole run; leave out --quick, --rounds, and --trials below ${KEPT_TRIALS_MIN}`);
+  if (WITH_ROUNDS.has(name) && Number(repeat) > 1) throw new Error(`${name} has its own rounds; leave out --repeat`);
+  if (!WITH_ROUNDS.has(name) && Number(repeat) === 1)
+    throw new Error(`${name} measures once; add --repeat 3 to keep it`);
+}
+
 /** `args` are those of `npm run bench`, without `--keep`. */
 export async function runPrinted(
   args: string[],
   { repeat, keepAs }: { repeat: string; keepAs: string | undefined },
 ): Promise<void> {
   if (!/^\d?[13579]$/.test(repeat)) throw new Error(`--repeat is '${repeat}'; give an odd number below 100, such as 3`);
-  if (keepAs !== undefined) requireCommittedSource();
   const source = describeRun(args);
+  if (keepAs !== undefined) requireCommittedSource(source.commit);
   const runs: Table[][] = [];
   // Of two values for one flag, the last counts.
   while (runs.length < Number(repeat)) runs.push(await runOnce([...args, '--repeat', '1']));
   const tables = medianTables(runs);
   if (runs.length > 1) console.log(`\nThe medians of ${runs.length} runs:\n\n${tables.map(formatTable).join('\n')}`);
   if (keepAs === undefined) return;
+  requireCommittedSource(source.commit);
   writeKeptRun(keptRunFile(keepAs), { ...source, tables, ...(runs.length > 1 && { runs }) });
   console.log(`This run is kept in ${keptRunFile(keepAs)}`);
 }
