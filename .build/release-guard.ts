@@ -25,9 +25,9 @@ export function whyNotReleasable(root: string, tag: string): string | undefined 
 
 /** With an outdated `lastRelease`, the passes of the release before would count for this one. */
 export function whyLastReleaseIsOutdated(root: string, lastRelease: string): string | undefined {
-  const args = ['tag', '--list', 'v[0-9]*', '--merged', 'HEAD^', '--no-merged', lastRelease, '--sort=-version:refname'];
-  const [later] = execFileSync('git', args, { cwd: root, encoding: 'utf8' }).split('\n');
-  if (later === '') return undefined;
+  const args = ['tag', '--merged', 'HEAD^', '--no-merged', lastRelease, '--sort=-version:refname'];
+  const later = /^v[\d.]+$/m.exec(execFileSync('git', args, { cwd: root, encoding: 'utf8' }))?.[0];
+  if (later === undefined) return undefined;
   return `LAST_RELEASE is ${lastRelease}, but ${later} came later; raise it in test/support/earlier-release.ts`;
 }
 

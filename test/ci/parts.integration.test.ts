@@ -99,12 +99,14 @@ withGit(
 
 withGit('a part that has failed gets its seed again, until it passes on a commit', async (t) => {
   const { run, git, edit, suite } = suiteOf(t, {
-    a: "process.exit(Number(fs.readFileSync('ran') + fs.readFileSync('source') === 'a:2 first'))",
+    a: "process.exit(Number((fs.readFileSync('ran') + fs.readFileSync('source') ).match(/a:2 first|a:5/) !== null))",
   });
   await run({ seed: '1' });
-  for (const seed of ['2', '3', '1']) t.like(await run({ seed }), { code: 1, ran: 'a:2' });
+  await run({ seed: '2' });
+  t.like(await run({ seed: '1', list: true }), { last: '0 passed, 1 failed, 0 skipped, 0 not run' });
+  for (const seed of ['3', '1']) t.like(await run({ seed }), { code: 1, ran: 'a:2' });
   edit('second');
-  await run({ seed: '4' });
+  for (const seed of ['5', '4']) await run({ seed });
   t.is(new PassLedger(suite).ages().size, 0);
   git('commit', '-qam', 'second');
   t.like(await run({ seed: '4' }), { code: 0, ran: 'a:2 a:4' });
@@ -121,6 +123,12 @@ withGit('a release is refused if one has been tagged since LAST_RELEASE', (t) =>
   t.is(whyLastReleaseIsOutdated(suite.root, 'v1.1.0'), undefined);
 });
 
+withGit('a variable that would replace its seed does not reach a part', async (t) => {
+  process.env['KONTIKI_RING_SEED'] = '1';
+  t.teardown(() => void delete process.env['KONTIKI_RING_SEED']);
+  t.like(await suiteOf(t, { a: 'process.exit(process.env.KONTIKI_RING_SEED)' }).run(), { code: 0 });
+});
+
 withGit('a pass beside a file that git lacks does not count for the commit', async (t) => {
   const { run, suite } = suiteOf(t, { a: '' });
   writeFileSync(join(suite.root, 'forgotten'), '');
@@ -132,7 +140,7 @@ for (const [when, program] of [
   ['the sources differ from the commit', "fs.writeFileSync('source', 'second'); process.exit(1)"],
   [
     'the part is then interrupted',
-    "console.log('✘ [fail]: a'); process.kill(process.ppid); setTimeout(() => {}, 60_000)",
+    "console.log('× [fail]: a'); process.kill(process.ppid); setTimeout(() => {}, 60_000)",
   ],
 ] as const)
   withGit(`a failure ends an earlier pass, even if ${when}`, async (t) => {

@@ -65,9 +65,7 @@ function partsOf(file: string): SuitePart[] {
   ];
 }
 
-const environment = (seed: number): NodeJS.ProcessEnv => ({
-  // A package that was built earlier may be of another commit.
-  KONTIKI_RELEASE: undefined,
+const environment = (seed: number): Record<string, string> => ({
   KONTIKI_SEEDS: '200',
   KONTIKI_PROPERTY_SEED: String(seed),
 });

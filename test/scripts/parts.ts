@@ -15,7 +15,9 @@ const PART_MINUTES_MAX = 90;
 const RUN_MINUTES_MAX = 10_000;
 const FAILURE_LINES = 80;
 /** How AVA reports a failed test while others still run. */
-const FAILED_TEST = '✘ [fail]';
+const FAILED_TEST = / \[fail\]: |Unhandled rejection in |Uncaught exception in /;
+/** These could replace a part's seed, size or program. The exceptions only say what this machine has. */
+const WITHHELD_VARIABLE = /^KONTIKI_(?!COMPILERS$|KUBECTLS$|NO_SKIPS$|OLD_|VM$)/;
 const SEED_MAX = 1_000_000;
 
 export interface SuitePart {
@@ -30,7 +32,7 @@ export interface Suite {
   /** The checkout. */
   root: string;
   parts: readonly SuitePart[];
-  environment?(seed: number): NodeJS.ProcessEnv;
+  environment?(seed: number): Record<string, string>;
 }
 
 /** The options for `parseArgs`; test/README.md explains them. */
@@ -72,7 +74,12 @@ export async function runInParts(suite: Suite, request: PartRequest, print = con
     const due = chosen.filter(({ name }) => again || !isDone(name));
     await runParts(run, stalestFirst(run, due), { jobs: Number(jobs), budgetMs: Number(minutes) * 60_000 });
   }
-  const rows = chosen.map(({ name }) => ({ name, result: results.read(name) }));
+  const entries = ledger.read();
+  const rows = chosen.map(({ name }): { name: string; result: PartResult | undefined } => {
+    const entry = entries.get(name);
+    const hasFailed = results.isCommitted && entry?.failedSeed !== undefined;
+    return { name, result: hasFailed ? { outcome: 'failed', seconds: entry.seconds, needs: [] } : results.read(name) };
+  });
   const count = (outcome?: PartResult['outcome']): number =>
     rows.filter(({ result }) => result?.outcome === outcome).length;
   print('');
@@ -167,10 +174,12 @@ async function runPartAndRecordFailure(
 ): Promise<PartResult | undefined> {
   const { results, ledger, print } = run;
   let result: PartResult | undefined;
-  for (const seed of new Set([ledger.read().get(part.name)?.failedSeed ?? results.seed, results.seed])) {
+  const { failedSeed } = ledger.read().get(part.name) ?? {};
+  for (const seed of new Set([failedSeed ?? results.seed, results.seed])) {
     if (seed !== results.seed) print(`first with --seed ${seed}, with which it has failed`);
     result = await runPart(run, part, { seed, signal });
-    if (result?.outcome === 'failed')
+    // The earlier seed stays until it has passed on a commit.
+    if (result?.outcome === 'failed' && (failedSeed === undefined || (results.isCommitted && results.isCurrent())))
       ledger.record(part.name, { commit: results.commit, seconds: result.seconds, failedSeed: seed });
     if (result?.outcome !== 'passed') break;
   }
@@ -187,9 +196,10 @@ async function runPart(
   rmSync(skipped, { force: true });
   const log = openSync(results.pathOf(part.name, 'log'), 'w');
   const startedMs = performance.now();
+  const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !WITHHELD_VARIABLE.test(name)));
   const child = spawn(process.execPath, part.args(seed), {
     cwd: suite.root,
-    env: { ...process.env, ...suite.environment?.(seed), [SKIPPED_FILE_VARIABLE]: skipped },
+    env: { ...inherited, ...suite.environment?.(seed), [SKIPPED_FILE_VARIABLE]: skipped },
     stdio: ['ignore', log, log],
     timeout: PART_MINUTES_MAX * 60_000,
   });
@@ -200,7 +210,7 @@ async function runPart(
   signal.removeEventListener('abort', kill);
   const seconds = Math.round((performance.now() - startedMs) / 1000);
   if (child.killed) print(`${part.name} was stopped after ${seconds} s`);
-  if (signal.aborted && !readFileSync(results.pathOf(part.name, 'log'), 'utf8').includes(FAILED_TEST)) return undefined;
+  if (signal.aborted && !FAILED_TEST.test(readFileSync(results.pathOf(part.name, 'log'), 'utf8'))) return undefined;
   const needs = readSkipped(skipped);
   if (child.exitCode !== 0 || child.killed) return { outcome: 'failed', seconds, needs };
   return { outcome: needs.length > 0 ? 'skipped' : 'passed', seconds, needs };

@@ -1,6 +1,6 @@
 /**
  * The tracked file that says at which commit each part of a long suite last passed or failed, and how many seconds it took. It has a
- * line for each part, so that git can merge the runs of several machines.
+ * line for each part, so that the runs of several machines can be merged.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
