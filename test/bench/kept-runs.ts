@@ -62,9 +62,13 @@ export function describeRun(args: readonly string[]): Omit<KeptRun, 'tables'> {
 /** A kept run names its commit, which must therefore be what was measured. Call this before and after the run. */
 export function requireCommittedSource(commit: string): void {
   const paths = ['--', 'src', 'actors', 'cluster-config', 'package.json', 'test', ':!test/bench/kept', ':!test/passed'];
-  const git = (...args: string[]): string => execFileSync('git', [...args, ...paths], { cwd: OWN_CHECKOUT, encoding: 'utf8' });
+  const git = (...args: string[]): string =>
+    execFileSync('git', [...args, ...paths], { cwd: OWN_CHECKOUT, encoding: 'utf8' });
   const changed = git('diff', '--name-only', commit) + git('ls-files', '--others', '--exclude-standard');
-  if (changed !== '') throw new Error(`--keep measures the commit ${commit}; commit or remove these changes, and start again:\n${changed}`);
+  if (changed !== '')
+    throw new Error(
+      `--keep measures the commit ${commit}; commit or remove these changes, and start again:\n${changed}`,
+    );
 }
 
 /** Compares `run` with the one in `file`. With `keep`, a valid run then replaces that one. */
