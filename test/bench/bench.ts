@@ -82,7 +82,7 @@ import { requirePublishable, runPrinted } from './printed-runs.ts';
 import { publishFigures } from './published-figures.ts';
 import { sizingBench } from './sizing.ts';
 import { federationBench } from './federation.ts';
-import { footprintBench } from './footprint.ts';
+import { buildForKeptFootprint, footprintBench } from './footprint.ts';
 import { ingressBench } from './ingress.ts';
 import { kubernetesBench } from './kubernetes.ts';
 import { logsBench } from './logs.ts';
@@ -193,6 +193,7 @@ if (values.keep || values.repeat !== '1') {
   const args = process.argv.slice(2).filter((one) => one !== '--keep');
   const keepAs = values.keep ? [positionals[0], ...comparison.only].join('-') : undefined;
   if (keepAs !== undefined) requirePublishable(keepAs, values);
+  if (keepAs === 'footprint') buildForKeptFootprint(positionals[1]);
   await runPrinted(args, { repeat: values.repeat, keepAs });
   if (values.keep) publishFigures();
   process.exit();

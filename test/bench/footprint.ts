@@ -1,4 +1,5 @@
 /** Measures the output of `npm run build`: the file sizes, how fast a node starts and joins, and its idle cost. */
+import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -8,6 +9,12 @@ import { runOnOwnMachine } from './own-machine.ts';
 
 const BUILD = fileURLToPath(new URL('../../build/', import.meta.url));
 const RUNS = fileURLToPath(new URL('./footprint-runs.ts', import.meta.url));
+
+/** A kept run names the checkout's commit, so it cannot measure a file that was built earlier. */
+export function buildForKeptFootprint(named: string | undefined): void {
+  if (named !== undefined) throw new Error(`--keep builds the file that it measures; leave out ${named}`);
+  execFileSync('npm', ['run', 'build'], { cwd: dirname(BUILD), stdio: 'inherit' });
+}
 
 export async function footprintBench(named: string | undefined): Promise<void> {
   const file = resolve(named ?? join(BUILD, `kontiki-linux-${process.arch}`));

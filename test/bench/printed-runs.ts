@@ -24,7 +24,7 @@ export function requirePublishable(
     throw new Error(`--keep needs a whole run; leave out --quick, --rounds, and --trials below ${KEPT_TRIALS_MIN}`);
   if (WITH_ROUNDS.has(name) && Number(repeat) > 1) throw new Error(`${name} has its own rounds; leave out --repeat`);
   if (!WITH_ROUNDS.has(name) && Number(repeat) === 1)
-    throw new Error(`${name} measures once; add --repeat 3 to keep it`);
+    throw new Error(`${name} has figures of a single run; add --repeat 3 to keep it`);
 }
 
 /** `args` are those of `npm run bench`, without `--keep`. */
