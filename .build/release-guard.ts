@@ -33,7 +33,11 @@ export function whyLastReleaseIsOutdated(root: string, lastRelease: string): str
 
 /** Names the parts of a long suite that have not passed on a commit after `lastRelease`, or returns undefined. */
 export function whyTestsAreStale(suite: Suite, lastRelease: string): string | undefined {
-  const ages = new PassLedger(suite).ages(lastRelease);
+  const ledger = new PassLedger(suite);
+  for (const [part, { failedSeeds }] of ledger.read())
+    if (failedSeeds !== undefined && suite.parts.every(({ name }) => name !== part))
+      return `${part} has failed, and is no part any more; in ${LEDGER_FOLDER}, give its line the new name, or delete it`;
+  const ages = ledger.ages(lastRelease);
   const stale = suite.parts.map(({ name }) => name).filter((name) => !ages.has(name));
   if (stale.length === 0) return undefined;
   return (

@@ -93,13 +93,16 @@ withGit(
     git('commit', '-qam', 'third');
     await run({ names: ['breaks'] });
     t.regex(whyTestsAreStale(suite, released) ?? '', /^5 of 6 .*test:tiny breaks dirty old rewritten skips$/s);
+    edit('fourth');
+    git('commit', '-qam', 'fourth');
+    await run({ names: ['breaks'] });
     t.is(whyTestsAreStale({ ...suite, parts: suite.parts.slice(2, 3) }, released), undefined);
   },
 );
 
-withGit('a part that has failed gets its seed again, until it passes on a commit', async (t) => {
+withGit('a part that has failed gets those seeds again, until it passes on a commit', async (t) => {
   const { run, git, edit, suite } = suiteOf(t, {
-    a: "process.exit(Number((fs.readFileSync('ran') + fs.readFileSync('source') ).match(/a:2 first|a:5/) !== null))",
+    a: "process.exit(Number((fs.readFileSync('ran') + fs.readFileSync('source') ).match(/a:2 first|a:5 second/) !== null))",
   });
   await run({ seed: '1' });
   await run({ seed: '2' });
@@ -108,8 +111,10 @@ withGit('a part that has failed gets its seed again, until it passes on a commit
   edit('second');
   for (const seed of ['5', '4']) await run({ seed });
   t.is(new PassLedger(suite).ages().size, 0);
-  git('commit', '-qam', 'second');
-  t.like(await run({ seed: '4' }), { code: 0, ran: 'a:2 a:4' });
+  t.regex(whyTestsAreStale({ ...suite, parts: [] }, 'HEAD') ?? '', /^a has failed, and is no part any more/);
+  edit('third');
+  git('commit', '-qam', 'third');
+  t.like(await run({ seed: '4' }), { code: 0, ran: 'a:2 a:5 a:4' });
   t.is(new PassLedger(suite).ages().size, 1);
 });
 
@@ -140,7 +145,7 @@ for (const [when, program] of [
   ['the sources differ from the commit', "fs.writeFileSync('source', 'second'); process.exit(1)"],
   [
     'the part is then interrupted',
-    "console.log('× [fail]: a'); process.kill(process.ppid); setTimeout(() => {}, 60_000)",
+    "console.log('× [fail]:\\x1b[39m a'); process.kill(process.ppid); setTimeout(() => {}, 60_000)",
   ],
 ] as const)
   withGit(`a failure ends an earlier pass, even if ${when}`, async (t) => {

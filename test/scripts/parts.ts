@@ -15,7 +15,7 @@ const PART_MINUTES_MAX = 90;
 const RUN_MINUTES_MAX = 10_000;
 const FAILURE_LINES = 80;
 /** How AVA reports a failed test while others still run. */
-const FAILED_TEST = / \[fail\]: |Unhandled rejection in |Uncaught exception in /;
+const FAILED_TEST = /\[fail\]:|Uncaught exception in /;
 /** These could replace a part's seed, size or program. The exceptions only say what this machine has. */
 const WITHHELD_VARIABLE = /^KONTIKI_(?!COMPILERS$|KUBECTLS$|NO_SKIPS$|OLD_|VM$)/;
 const SEED_MAX = 1_000_000;
@@ -77,7 +77,7 @@ export async function runInParts(suite: Suite, request: PartRequest, print = con
   const entries = ledger.read();
   const rows = chosen.map(({ name }): { name: string; result: PartResult | undefined } => {
     const entry = entries.get(name);
-    const hasFailed = results.isCommitted && entry?.failedSeed !== undefined;
+    const hasFailed = results.isCommitted && entry?.failedSeeds !== undefined;
     return { name, result: hasFailed ? { outcome: 'failed', seconds: entry.seconds, needs: [] } : results.read(name) };
   });
   const count = (outcome?: PartResult['outcome']): number =>
@@ -166,7 +166,7 @@ async function runParts(
   process.off('SIGINT', stop).off('SIGTERM', stop);
 }
 
-/** Plays the seed of an earlier failure first. A failure is recorded whatever the state of the sources: at worst that costs a run. */
+/** Plays the seeds of earlier failures first. A failure is recorded whatever the state of the sources: at worst that costs a run. */
 async function runPartAndRecordFailure(
   run: Run,
   part: SuitePart,
@@ -174,13 +174,16 @@ async function runPartAndRecordFailure(
 ): Promise<PartResult | undefined> {
   const { results, ledger, print } = run;
   let result: PartResult | undefined;
-  const { failedSeed } = ledger.read().get(part.name) ?? {};
-  for (const seed of new Set([failedSeed ?? results.seed, results.seed])) {
+  const { failedSeeds = [] } = ledger.read().get(part.name) ?? {};
+  for (const seed of new Set([...failedSeeds, results.seed])) {
     if (seed !== results.seed) print(`first with --seed ${seed}, with which it has failed`);
     result = await runPart(run, part, { seed, signal });
-    // The earlier seed stays until it has passed on a commit.
-    if (result?.outcome === 'failed' && (failedSeed === undefined || (results.isCommitted && results.isCurrent())))
-      ledger.record(part.name, { commit: results.commit, seconds: result.seconds, failedSeed: seed });
+    if (result?.outcome === 'failed')
+      ledger.record(part.name, {
+        commit: results.commit,
+        seconds: result.seconds,
+        failedSeeds: [...new Set([...failedSeeds, seed])],
+      });
     if (result?.outcome !== 'passed') break;
   }
   return result;

@@ -8,13 +8,13 @@ import { join } from 'node:path';
 
 export const LEDGER_FOLDER = 'test/passed';
 export const COMMIT_DIGITS = 12;
-const LINE = new RegExp(`^([0-9a-f]{${COMMIT_DIGITS}}) +(\\d+) s  (\\S+)(?: FAILED with seed (\\d+))?$`);
+const LINE = new RegExp(`^([0-9a-f]{${COMMIT_DIGITS}}) +(\\d+) s  (\\S+)(?: FAILED with seed (\\d+(?:,\\d+)*))?$`);
 
 export interface LedgerEntry {
   commit: string;
   seconds: number;
   /** Set if the part has failed. A pass with another seed would not show that the fault is mended. */
-  failedSeed?: number;
+  failedSeeds?: number[];
 }
 
 export class PassLedger {
@@ -30,10 +30,17 @@ export class PassLedger {
     const lines = existsSync(this.#file) ? readFileSync(this.#file, 'utf8').split(/\r?\n/).filter(Boolean) : [];
     return new Map(
       lines.map((line) => {
-        const [, commit, seconds, part, seed] = LINE.exec(line) ?? [];
+        const [, commit, seconds, part, seeds] = LINE.exec(line) ?? [];
         if (commit === undefined || part === undefined)
           throw new Error(`${this.#file} has the line '${line}', which is not 'COMMIT SECONDS s  PART'; delete it`);
-        return [part, { commit, seconds: Number(seconds), ...(seed !== undefined && { failedSeed: Number(seed) }) }];
+        return [
+          part,
+          {
+            commit,
+            seconds: Number(seconds),
+            ...(seeds !== undefined && { failedSeeds: seeds.split(',').map(Number) }),
+          },
+        ];
       }),
     );
   }
@@ -41,8 +48,8 @@ export class PassLedger {
   record(part: string, entry: LedgerEntry): void {
     const lines = [...this.read().set(part, entry)]
       .toSorted(([a], [b]) => (a < b ? -1 : 1))
-      .map(([name, { commit, seconds, failedSeed }]) => {
-        const failure = failedSeed === undefined ? '' : ` FAILED with seed ${failedSeed}`;
+      .map(([name, { commit, seconds, failedSeeds }]) => {
+        const failure = failedSeeds === undefined ? '' : ` FAILED with seed ${failedSeeds.join()}`;
         return `${commit} ${String(seconds).padStart(5)} s  ${name}${failure}\n`;
       });
     const draft = `${this.#file}.${process.pid}`;
@@ -58,7 +65,7 @@ export class PassLedger {
     const range = after === undefined ? 'HEAD' : `${after}..HEAD`;
     const listed = execFileSync('git', ['rev-list', range], { cwd: this.#root, encoding: 'utf8', maxBuffer: Infinity });
     const history = listed.split('\n').map((commit) => commit.slice(0, COMMIT_DIGITS));
-    const passes = [...this.read()].filter(([, { failedSeed }]) => failedSeed === undefined);
+    const passes = [...this.read()].filter(([, { failedSeeds }]) => failedSeeds === undefined);
     const ages = passes.map(([part, { commit }]) => [part, history.indexOf(commit)] as const);
     return new Map(ages.filter(([, age]) => age >= 0));
   }
