@@ -32,7 +32,7 @@ const SPLIT: Record<string, Record<string, string>> = {
   'lab/published-figures.long': { incidents: 'the experiment incidents/*', papers: 'the experiment published/*' },
   'lab/real-controller': { typescript: '*of the TypeScript operator*', kopf: 'the kopf operator*' },
   'sim/node-faults': { hostile: '*hostile seeds*' },
-  'search/planted-bugs.long': byName('core replicas volume actors', ':'),
+  'search/planted-bugs.long': byName('core doubt replicas volume actors', ':'),
   'search/worlds': { seed: '*--search --seed*', exhaustive: '*--search --exhaustive*' },
   'vm/server.long': {
     'quick-leaks': '*leaks quickly*',

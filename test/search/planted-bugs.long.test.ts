@@ -7,13 +7,15 @@ import { searchForPlantedBug } from '#src/lab/exhaustive/mutants.ts';
 import { replaySimCase } from '#src/search/finding.ts';
 
 const LIMITS = { seed: 1, seconds: 600, usedSeconds: usedCpuSeconds, between: () => setImmediate() };
-/** A limit that docs/developers/simulator.md names. volumes.sim.test.ts finds this bug with chosen faults. */
-const OUT_OF_REACH = 'flush-without-refused-write';
+/** A limit that docs/developers/simulator.md names. volumes.sim.test.ts and cases/ have runs that show these bugs. */
+const OUT_OF_REACH = new Set(['flush-without-refused-write', 'demoted-voter-never-campaigns']);
 
 for (const mutation of new Set(Object.values(SIM_SEARCH_WORLDS).flatMap(({ mutations }) => mutations))) {
-  if (mutation === OUT_OF_REACH) continue;
+  if (OUT_OF_REACH.has(mutation)) continue;
   const names = simWorldsSupporting({ mutation });
-  test.serial(`${names[0]}: the search finds ${mutation}, by steps that pass without it`, async (t) => {
+  // The bugs in the doubt about a lost write take as long as all others of the core, so they form a part of their own.
+  const part = /^(?:doubt|lost-entry)-/.test(mutation) ? 'doubt' : names[0];
+  test.serial(`${part}: the search finds ${mutation}, by steps that pass without it`, async (t) => {
     const worlds = await Promise.all(names.map((name) => loadSimWorld(name, { mutation })));
     const finding = await searchForPlantedBug(worlds, LIMITS);
     t.truthy(finding, 'it was not found');
