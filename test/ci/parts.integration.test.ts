@@ -23,7 +23,7 @@ function suiteOf(t: ExecutionContext, programs: Record<string, string>) {
   edit('first');
   mkdirSync(join(root, LEDGER_FOLDER), { recursive: true });
   writeFileSync(join(root, LEDGER_FOLDER, 'tiny.txt'), '');
-  writeFileSync(join(root, '.gitignore'), 'ran\n.cache\n');
+  writeFileSync(join(root, '.gitignore'), '.cache\n');
   git('add', '.');
   git('commit', '-qm', 'first');
   const parts = Object.entries(programs).map(([name, program]) => ({
@@ -136,7 +136,7 @@ withGit('a variable that would replace its seed does not reach a part', async (t
 
 withGit('a pass beside a file that git lacks does not count for the commit', async (t) => {
   const { run, suite } = suiteOf(t, { a: '' });
-  writeFileSync(join(suite.root, 'forgotten'), '');
+  writeFileSync(join(suite.root, 'test/forgotten'), '');
   t.like(await run(), { code: 0 });
   t.is(new PassLedger(suite).ages().size, 0);
 });

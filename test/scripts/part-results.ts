@@ -69,7 +69,8 @@ function identifySources(root: string): string {
     execFileSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: Infinity }).trim();
   const commit = git('rev-parse', 'HEAD').slice(0, COMMIT_DIGITS);
   const paths = ['--', `:!${LEDGER_FOLDER}`];
-  const untracked = git('ls-files', '-z', '--others', '--exclude-standard', ...paths)
+  // Sources are in folders. A new file at the top may be the output of this very run, which would stop it by growing.
+  const untracked = git('ls-files', '-z', '--others', '--exclude-standard', ...paths, '*/*')
     .split('\0')
     .filter(Boolean);
   const versions = untracked.map(

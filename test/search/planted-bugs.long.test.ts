@@ -1,4 +1,7 @@
-/** Tests that the simulator's search finds each planted bug, as `kontiki sim --search --mutants` does in one long run. */
+/**
+ * Tests that the simulator's search finds the planted bugs. Its control replays the finding without the bug; `--mutants` also
+ * repeats the search, which takes much longer.
+ */
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { usedCpuSeconds } from '#src/cli/sim/search.ts';

@@ -3,7 +3,7 @@
  *
  * - No StatefulSet identity runs twice.
  * - Once all desired replicas are reachable, their number does not fall until the next fault or scaling. Sites that
- *   return change nothing.
+ *   return change nothing. Replicas that a smaller share of the last five seconds may still remove do not count as reached.
  * - A placement remains until its object is deleted, and the ordinals that it has assigned stay with their clusters.
  */
 import {
