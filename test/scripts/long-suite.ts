@@ -29,6 +29,7 @@ const SPLIT: Record<string, Record<string, string>> = {
   'e2e/real-programs.long': byName('duckdb leveldb lmdb minio', ' '),
   'e2e/same-life': { docker: 'with the docker runtime*' },
   'e2e/volume-upgrade.long': { '0.3.0': 'from 0.3.0*', '0.4.0': 'from 0.4.0*', last: 'from the last release*' },
+  'lab/calibration.long': { work: '*costs*' },
   'lab/published-figures.long': { incidents: 'the experiment incidents/*', papers: 'the experiment published/*' },
   'lab/real-controller': { typescript: '*of the TypeScript operator*', kopf: 'the kopf operator*' },
   'sim/node-faults': { hostile: '*hostile seeds*' },

@@ -5,9 +5,9 @@
 #   A write, in ms    15.4   17.4   18.0   18.7   19.9
 #   Writes a second   1040   928    896    864    816
 #
-# The direction is the same, but the change is small. The fitted cost is that of a write through the Kubernetes API, which is thirty
-# times that of a message, and a busy leader sends its writes in batches. `work: { request: 50us }` is closer to a bare store.
-# The direction needs `via: n1`. Clients that spread over all members share that cost out, and nine then write 6 % more than three.
+# The direction is the same. The size depends on the cost of a message, of which the fitted one is a low estimate: nine members write
+# 12 % less than three, and 28 % less with `work: { message: 200us }`. The fitted cost of a request is that of a write through the
+# Kubernetes API; `work: { request: 50us }` is closer to a bare store. Without `via: n1`, even the direction depends on these costs.
 name: members-and-writes
 question: How do the latency and the throughput of writes change with the number of members?
 leader: n1

@@ -4,6 +4,7 @@
  */
 import { clientGroupsOf, type ExperimentWorld, worldOfVariant, writesToKeys } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
+import { FITTED_WORK_COSTS } from '#src/sim/work-costs.ts';
 import { DEFAULT_NETWORK } from './read-network.ts';
 import { DEFAULT_SYNC_MS } from './read-world.ts';
 import type { ExperimentResults } from './results.ts';
@@ -44,6 +45,9 @@ export function describeTargetLimits({ experiment, outcomes, origin }: Experimen
         ({ load, work }) => clientGroupsOf(load).some(({ clients }) => clients !== undefined) && work === undefined,
       ) &&
       "work takes no time in the simulator, so real nodes answer waiting clients less often; 'work: fitted' changes that",
+    !isReal &&
+      worlds.some(({ work }) => work?.messageMs === FITTED_WORK_COSTS.messageMs) &&
+      "the fitted cost of a message is a low estimate; check that your conclusion also holds with 'work: { message: 200us }'",
   ].filter((note) => note !== false);
 }
 

@@ -208,6 +208,7 @@ const DISTORTED: [what: string, file: string, value: string, control: string, wa
     'linearizable',
     /found no object/,
   ],
+  ['the fitted cost of a message', 'duration: 1ms\nwork: $', 'fitted', '{ message: 200us }', /is a low estimate/],
 ];
 for (const [what, file, value, control, warning] of DISTORTED)
   test.serial(`${what} gets a warning`, async (t) => {
