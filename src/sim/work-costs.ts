@@ -15,11 +15,11 @@ export interface WorkCosts {
 }
 
 /**
- * The costs of `work: fitted`. `node test/bench/work-costs.ts` has measured them on real nodes under full load, on a shared
- * virtual machine with two cores. It prints these lines for another machine.
+ * The costs of `work: fitted`, measured on real nodes under full load, on a shared virtual machine with two cores.
+ * `node test/bench/work-costs.ts` prints these lines for another machine.
  *
- * `messageMs` is a low estimate, and reports say so. A busy leader batches its messages, so the fit hardly depends on their
- * cost. The value stays, because the `expect` of existing experiments rests on it.
+ * `messageMs` is a low estimate, and reports say so: it is of a leader that has all clients, and batches its messages. The value
+ * stays, because the `expect` of existing experiments rests on it.
  */
 export const FITTED_WORK_COSTS: Required<WorkCosts> = {
   messageMs: 0.03,

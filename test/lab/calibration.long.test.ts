@@ -14,13 +14,7 @@ import { readExperiment } from '#src/lab/measurement/read.ts';
 import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
 import { describeTargetLimits } from '#src/lab/measurement/target-limits.ts';
 import { type ExperimentResults, summarizeMeasure } from '#src/lab/measurement/results.ts';
-import {
-  fitReadsAndApplying,
-  fitWorkCosts,
-  realWorkPerWriteMs,
-  simulatedWorkOf,
-  UNFITTED_LOAD,
-} from '#test/bench/work-costs.ts';
+import { fitWorkCosts, LOADS, realWorkOf, simulatedWorkOf } from '#test/bench/work-costs.ts';
 import { createLab } from '#test/support/lab.ts';
 import { FITTED_WORK_COSTS } from '#src/sim/work-costs.ts';
 
@@ -199,34 +193,35 @@ for (const { title, measure, noiseMs, file } of FIELD_CASES)
     t.true(Math.abs(realMs - simulatedMs) <= TOLERANCE * simulatedMs + noiseMs);
   });
 
+const isClose = (a: number, b: number): boolean => Math.abs(a - b) <= TOLERANCE * Math.max(a, b);
+
 // The nodes share this machine's cores, so the real ceiling is taken from the leader's processor time, not from the clock.
-test.serial(
-  'costs that were fitted to one and three members predict the ceiling of five, with other values',
-  async (t) => {
-    t.timeout(900_000);
-    const load = { members: 5, valueBytes: 4000 };
-    const work = await fitWorkCosts((line) => t.log(line));
-    const realMs = await realWorkPerWriteMs(load);
-    const { mostMs: simulatedMs } = await simulatedWorkOf(load, work);
-    t.log(
-      `${JSON.stringify(work)}; writes a second: ${(1000 / realMs).toFixed(0)} real, ${(1000 / simulatedMs).toFixed(0)} simulated`,
-    );
-    t.true(Math.abs(realMs - simulatedMs) <= TOLERANCE * Math.max(realMs, simulatedMs));
-  },
-);
+test.serial('costs that were fitted to three members predict the ceiling of five, with other values', async (t) => {
+  t.timeout(900_000);
+  const five = { members: 5, valueBytes: 4000 };
+  const costs = await fitWorkCosts(await realWorkOf(LOADS));
+  const real = (await realWorkOf({ five })).five;
+  const simulated = await simulatedWorkOf(five, costs);
+  t.log(JSON.stringify({ costs, real, simulated }));
+  t.true(isClose(real.mostMs, simulated.mostMs));
+});
 
 test.serial(
   'with clients at all members, the shipped costs give each at least half its work, and costlier messages about all',
   async (t) => {
     t.timeout(900_000);
-    const { costs, unfitted: real } = await fitReadsAndApplying(FITTED_WORK_COSTS);
-    const simulated = await simulatedWorkOf(UNFITTED_LOAD, FITTED_WORK_COSTS);
+    const { writes, spread } = LOADS;
+    const real = await realWorkOf({ writes, spread });
+    // In proportion to the leader's work for a write, so that this machine's speed drops out.
+    const scale = (await simulatedWorkOf(writes, FITTED_WORK_COSTS)).mostMs / real.writes.mostMs;
+    const shipped = await simulatedWorkOf(spread, FITTED_WORK_COSTS);
     // The second cost that reports advise; docs/reference/experiments.md has the limit of the first.
-    const costlier = await simulatedWorkOf(UNFITTED_LOAD, { ...FITTED_WORK_COSTS, messageMs: 0.2 });
-    t.log(JSON.stringify({ costs, real, simulated, costlier }));
+    const costlier = await simulatedWorkOf(spread, { ...FITTED_WORK_COSTS, messageMs: 0.2 });
+    t.log(JSON.stringify({ real, scale, shipped, costlier }));
     for (const name of ['mostMs', 'leastMs'] as const) {
-      t.true(simulated[name] >= real[name] / 2, name);
-      t.true(Math.abs(real[name] - costlier[name]) <= TOLERANCE * Math.max(real[name], costlier[name]), name);
+      const realMs = scale * real.spread[name];
+      t.true(shipped[name] >= realMs / 2, name);
+      t.true(isClose(realMs, costlier[name]), name);
     }
   },
 );
