@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { comparisonTable } from './comparison-table.ts';
 import { judgeAndKeep, type Run } from './kept-runs.ts';
-import { formatFigure, percentile } from './load.ts';
+import { formatFigure, median, percentile } from './load.ts';
 import { newestEtcd } from './peer-programs.ts';
 import { Rounds, type Row, type Samples, type Side } from './rounds.ts';
 import { Interrupted } from './scratch.ts';
@@ -191,4 +191,8 @@ test('a query that is too slow to be repeated has no figure for later answers', 
     ),
     { firstMs: 9000 },
   );
+});
+
+test('a trial without a figure leaves no median and no percentile', (t) => {
+  t.deepEqual([median([NaN, 50, NaN]), percentile([NaN, 50, NaN], 0.5)], [NaN, NaN]);
 });

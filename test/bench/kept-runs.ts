@@ -61,7 +61,18 @@ export function describeRun(args: readonly string[]): Omit<KeptRun, 'tables'> {
 
 /** A kept run names its commit, which must therefore be what was measured. Call this before and after the run. */
 export function requireCommittedSource(commit: string): void {
-  const paths = ['--', 'src', 'actors', 'cluster-config', 'package.json', 'test', ':!test/bench/kept', ':!test/passed'];
+  const paths = [
+    '--',
+    '.build',
+    'src',
+    'actors',
+    'cluster-config',
+    'package*.json',
+    'tsconfig.json',
+    'test',
+    ':!test/bench/kept',
+    ':!test/passed',
+  ];
   const git = (...args: string[]): string =>
     execFileSync('git', [...args, ...paths], { cwd: OWN_CHECKOUT, encoding: 'utf8' });
   const changed = git('diff', '--name-only', commit) + git('ls-files', '--others', '--exclude-standard');

@@ -14,16 +14,20 @@ export interface LoadResult {
 
 export const NOT_MEASURED = 'not measured';
 
+/** A NaN is a trial that has failed. Sorting would leave it anywhere, and the other trials would hide it. */
+const sortedIfAllMeasured = (values: number[]): number[] =>
+  values.includes(NaN) ? [] : values.toSorted((a, b) => a - b);
+
 /** Returns the value that this share of the values, from 0 to 1, lies below; NaN if there are none. */
 export function percentile(values: number[], share: number): number {
   if (!(share >= 0 && share <= 1)) throw new RangeError(`the share is ${share}; give one from 0 to 1`);
-  const sorted = values.toSorted((a, b) => a - b);
+  const sorted = sortedIfAllMeasured(values);
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? NaN;
 }
 
 /** Returns NaN if there are no values. */
 export function median(values: number[]): number {
-  const sorted = values.toSorted((a, b) => a - b);
+  const sorted = sortedIfAllMeasured(values);
   return ((sorted[(sorted.length - 1) >> 1] ?? NaN) + (sorted[sorted.length >> 1] ?? NaN)) / 2;
 }
 

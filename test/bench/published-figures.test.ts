@@ -23,6 +23,7 @@ a remark
 | Size | MB |
 | --- | --- |
 | small | 1 |
+| large | 2 / not measured / 2 |
 `;
 const run = {
   command: 'bench it',
@@ -55,6 +56,7 @@ After.
 for (const [what, page, message] of [
   ['a row that was not measured', pageWith('| Work | Ours |\n|-|-|\n| small | 1 |'), /has no row 'small'/],
   ['a column that was not measured', pageWith('| Work | MB |\n|-|-|\n| reads | 1 |'), /no table with the columns/],
+  ['a figure that a run lacks', pageWith('| Size | MB |\n|-|-|\n| large | |'), /no figure for 'large'/],
   ['a mark without a table', pageWith('No table.'), /must be followed by a table/],
   ['an unknown headline', '**1**<!-- fame -->', /no headline 'fame'/],
   ['a headline that was not measured', '**1**<!-- writer -->', /'store' has no figure/],

@@ -19,6 +19,7 @@ import { join } from 'node:path';
 import { OWN_CHECKOUT } from './checkouts.ts';
 import { withEarnedDigits } from './earned-digits.ts';
 import { type KeptRun, readKeptRun } from './kept-runs.ts';
+import { NOT_MEASURED } from './load.ts';
 import { formatTable, parseTables, type Table } from './markdown-tables.ts';
 
 export const PAGES_WITH_FIGURES = [
@@ -76,7 +77,10 @@ function select([titles = [], ...rows]: Table, { name, tables }: { name: string;
   const chosen = rows.map(([label]) => {
     const cells = printed.find(([its]) => its === label);
     if (cells === undefined) throw new Error(`the kept run '${name}' has no row '${label}'; use the printed words`);
-    return titles.map((title) => groupThousands(withEarnedDigits(cells[printed[0]!.indexOf(title)] ?? '')));
+    const figures = titles.map((title) => cells[printed[0]!.indexOf(title)] ?? '');
+    if (figures.some((figure) => figure.includes(NOT_MEASURED)))
+      throw new Error(`the kept run '${name}' has no figure for '${label}'; find out why, and measure it again`);
+    return figures.map((figure) => groupThousands(withEarnedDigits(figure)));
   });
   return [titles, ...chosen.map(([, ...cells], at) => [rows[at]![0]!, ...cells])];
 }

@@ -118,6 +118,15 @@ withGit('a part that has failed gets those seeds again, until it passes on a com
   t.is(new PassLedger(suite).ages().size, 1);
 });
 
+withGit('two lines for one part, as a merge leaves them, and two parts of one name are refused', async (t) => {
+  const { run, suite } = suiteOf(t, { a: '' });
+  suite.parts.push(suite.parts[0]!);
+  t.like(await run(), { code: 2, ran: '' });
+  const line = `${'0'.repeat(12)} 1 s  a`;
+  writeFileSync(join(suite.root, LEDGER_FOLDER, 'tiny.txt'), `${line} FAILED with seed 7\n${line}\n`);
+  t.throws(() => whyTestsAreStale(suite, 'HEAD'), { message: /two lines for a;/ });
+});
+
 withGit('a release is refused if one has been tagged since LAST_RELEASE', (t) => {
   const { git, suite } = suiteOf(t, {});
   for (const tag of ['v1.0.0', 'v1.1.0', 'v1.2.0']) {
@@ -146,6 +155,10 @@ for (const [when, program] of [
   [
     'the part is then interrupted',
     "console.log('× [fail]:\\x1b[39m a'); process.kill(process.ppid); setTimeout(() => {}, 60_000)",
+  ],
+  [
+    'the terminal is then closed',
+    "console.log('[fail]:'); process.kill(process.ppid, 'SIGHUP'); setTimeout(() => {}, 60_000)",
   ],
 ] as const)
   withGit(`a failure ends an earlier pass, even if ${when}`, async (t) => {

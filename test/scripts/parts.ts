@@ -98,6 +98,8 @@ const selectParts = ({ parts }: Suite, wanted: string): SuitePart[] =>
   parts.filter(({ name }) => name === wanted || name.startsWith(`${wanted}/`));
 
 function findMistake(suite: Suite, { names, jobs = '1', seed = '0', minutes = '1' }: PartRequest): string | undefined {
+  const twice = suite.parts.map(({ name }) => name).find((name, at, all) => all.indexOf(name) < at);
+  if (twice !== undefined) return `two parts are named '${twice}', and would share one result; rename one's file`;
   const unknown = names.find((name) => selectParts(suite, name).length === 0);
   if (unknown !== undefined) return `there is no part '${unknown}'; --list shows the parts`;
   if (!/^[1-9]\d*$/.test(jobs)) return `--jobs is '${jobs}'; it must be a whole number above 0`;
@@ -160,10 +162,10 @@ async function runParts(
     }
   };
   const timer = setTimeout(stop, budgetMs);
-  process.on('SIGINT', stop).on('SIGTERM', stop);
+  process.on('SIGINT', stop).on('SIGTERM', stop).on('SIGHUP', stop);
   await Promise.all(Array.from({ length: Math.min(jobs, parts.length) }, work));
   clearTimeout(timer);
-  process.off('SIGINT', stop).off('SIGTERM', stop);
+  process.off('SIGINT', stop).off('SIGTERM', stop).off('SIGHUP', stop);
 }
 
 /** Plays the seeds of earlier failures first. A failure is recorded whatever the state of the sources: at worst that costs a run. */

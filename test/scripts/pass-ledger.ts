@@ -28,21 +28,20 @@ export class PassLedger {
 
   read(): Map<string, LedgerEntry> {
     const lines = existsSync(this.#file) ? readFileSync(this.#file, 'utf8').split(/\r?\n/).filter(Boolean) : [];
-    return new Map(
-      lines.map((line) => {
-        const [, commit, seconds, part, seeds] = LINE.exec(line) ?? [];
-        if (commit === undefined || part === undefined)
-          throw new Error(`${this.#file} has the line '${line}', which is not 'COMMIT SECONDS s  PART'; delete it`);
-        return [
-          part,
-          {
-            commit,
-            seconds: Number(seconds),
-            ...(seeds !== undefined && { failedSeeds: seeds.split(',').map(Number) }),
-          },
-        ];
-      }),
-    );
+    const entries = new Map<string, LedgerEntry>();
+    for (const line of lines) {
+      const [, commit, seconds, part, seeds] = LINE.exec(line) ?? [];
+      if (commit === undefined || part === undefined)
+        throw new Error(`${this.#file} has the line '${line}', which is not 'COMMIT SECONDS s  PART'; delete it`);
+      if (entries.has(part))
+        throw new Error(`${this.#file} has two lines for ${part}; keep one, with every seed that has FAILED in either`);
+      entries.set(part, {
+        commit,
+        seconds: Number(seconds),
+        ...(seeds !== undefined && { failedSeeds: seeds.split(',').map(Number) }),
+      });
+    }
+    return entries;
   }
 
   record(part: string, entry: LedgerEntry): void {
