@@ -49,7 +49,7 @@
  *   npm run bench -- backups --only restic [--quick] [--rounds 3]      backups and a restore of 2 GiB compared with restic; 10 minutes, needs root (backup-peers.ts)
  *   npm run bench -- backups --only share [--quick] [--rounds 5]      planning, pruning and verifying 131,072 files on a slow share; 3 minutes, needs root (backup-share.ts)
  *   npm run bench -- outage [--only reboot,upgrade,engine,crash,loaded,busy] [--rounds 3]      what clients of PostgreSQL and of a site notice of these events;
- *     needs root, dockerd, PostgreSQL and busybox (outage.ts)
+ *     12 minutes, needs root, dockerd, PostgreSQL and busybox (outage.ts)
  *   npm run bench -- dns-records      what Chromium does when one of a name's addresses is dead; 3 minutes, needs root (dns-records.ts)
  *   npm run bench -- crash-states [--quick]      crash states a minute with Redis, compared with docker run, and whole runs; 13 minutes, needs Docker and the images of .ci/images
  *   npm run bench -- node [--quick] [--only starts,restart,idle]      Pods compared with docker run and Swarm, 5 minutes; needs Docker
