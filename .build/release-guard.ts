@@ -38,7 +38,10 @@ export function whyTestsAreStale(suite: Suite, lastRelease: string): string | un
     if (failedSeeds !== undefined && suite.parts.every(({ name }) => name !== part))
       return `${part} has failed, and is no part any more; in ${LEDGER_FOLDER}, give its line the new name, or delete it`;
   const ages = ledger.ages(lastRelease);
-  const stale = suite.parts.map(({ name }) => name).filter((name) => !ages.has(name));
+  // A pass counts for one part only, even if a new file has got the same name.
+  const stale = suite.parts
+    .map(({ name }) => name)
+    .filter((name, at, all) => !ages.has(name) || all.indexOf(name) < at);
   if (stale.length === 0) return undefined;
   return (
     `${stale.length} of ${suite.parts.length} long tests have not passed since the last release, ${lastRelease}; ` +

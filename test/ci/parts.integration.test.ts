@@ -119,8 +119,11 @@ withGit('a part that has failed gets those seeds again, until it passes on a com
 });
 
 withGit('two lines for one part, as a merge leaves them, and two parts of one name are refused', async (t) => {
-  const { run, suite } = suiteOf(t, { a: '' });
+  const { run, git, suite } = suiteOf(t, { a: '' });
+  git('commit', '--allow-empty', '-qm', 'second');
+  await run();
   suite.parts.push(suite.parts[0]!);
+  t.regex(whyTestsAreStale(suite, 'HEAD^') ?? '', /^1 of 2 /);
   t.like(await run(), { code: 2, ran: '' });
   const line = `${'0'.repeat(12)} 1 s  a`;
   writeFileSync(join(suite.root, LEDGER_FOLDER, 'tiny.txt'), `${line} FAILED with seed 7\n${line}\n`);

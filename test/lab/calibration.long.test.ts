@@ -215,7 +215,7 @@ test.serial(
     // In proportion to the leader's work for a write, so that this machine's speed drops out.
     const scale = (await simulatedWorkOf(writes, FITTED_WORK_COSTS)).mostMs / real.writes.mostMs;
     const shipped = await simulatedWorkOf(spread, FITTED_WORK_COSTS);
-    // The second cost that reports advise; docs/reference/experiments.md has the limit of the first.
+    // Reports advise this cost. It was fitted to this load, so the check notices drift, and tests no prediction.
     const costlier = await simulatedWorkOf(spread, { ...FITTED_WORK_COSTS, messageMs: 0.2 });
     t.log(JSON.stringify({ real, scale, shipped, costlier }));
     for (const name of ['mostMs', 'leastMs'] as const) {
