@@ -21,6 +21,8 @@ const FAILURES_MIN = 3;
 const RECOVERED_ANSWERS = 5;
 /** Any visitor can cause a 404. It takes this many, and no other answer, to suspect the rule. */
 const REFUSALS_MIN = 5;
+/** If this many of the last requests have failed and none has succeeded, a good visit to another page is no comfort. */
+const ONLY_FAILURES_MIN = 8;
 const RARE_PAGE_MS = 45_000;
 
 export type SiteFailure = Omit<FailedRequest, 'pod' | 'handling'> & { seenBy: 'visits' | 'visitors' };
@@ -149,7 +151,14 @@ function findPassingFailure(judged: JudgedRequests): SiteFailure | undefined {
   const hasWorked = visits.is === 'page' || rule.servedAgoMs < Infinity;
   const isOnePage = hasWorked && isOfOnePage(error, rule);
   const counted = { failed: same.length, all: recent.length, sinceAgoMs: (same.at(-1) ?? error).agoMs, isOnePage };
-  const isSudden = streak !== undefined && isRecent(streak) && !isOnePage;
+  const hasOnlyFailed =
+    error.status > CLIENT_GAVE_UP &&
+    error.endpoint !== '' &&
+    error.agoMs <= RARE_PAGE_MS &&
+    same.filter(isRecent).length >= ONLY_FAILURES_MIN &&
+    !isRecent({ agoMs: rule.servedAgoMs }) &&
+    !recent.some(({ status }) => isServedStatus(status));
+  const isSudden = hasOnlyFailed || (streak !== undefined && isRecent(streak) && !isOnePage);
   return { ...failureOfVisitors(error, counted, judged), weight: isSudden ? 'unconfirmed' : 'warning' };
 }
 

@@ -63,7 +63,7 @@ async function explainDeployment(
   const behind = isNewReady
     ? (sets.find((set) => set !== newest && (set.status?.replicas ?? 0) > 0) ?? newest)
     : newest;
-  const count = `${availableReplicas} of ${replicas} Pods are available, ${updatedReplicas} up to date`;
+  const count = `the Deployment has ${availableReplicas} of ${replicas} Pods available, ${updatedReplicas} up to date`;
   return {
     state: restless(said) ?? 'waiting',
     waitsFor: `ReplicaSet ${behind?.metadata.name ?? 'to be created'} (${count})`,

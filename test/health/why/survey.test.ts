@@ -355,6 +355,15 @@ for (const [title, routes, shown, standing] of [
     'unknown',
   ],
   [
+    'a good visit, and only failures for visitors, who come through a redirect',
+    [
+      visitedBy('n1', {}),
+      { ...failingAt('/pay', 1, true), recent: answered(times(10, 0).flatMap(() => [500, 308])).recent },
+    ],
+    /PROBLEM .*all for shop.example\/pay, got 500/,
+    'unknown',
+  ],
+  [
     'many visitors at several broken pages',
     [visitedBy('n1', {}), lasting(failingAt('/cart', 12, false))],
     /PROBLEM .*10 of the last 10 requests for shop.example\/ got 500/,

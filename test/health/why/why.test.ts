@@ -94,7 +94,10 @@ test('`kontiki why` traces a Deployment through its ReplicaSet and Pod to a fail
     found.chain.map(({ kind }) => kind),
     ['Deployment', 'ReplicaSet', 'Pod'],
   );
-  t.regex(found.chain[0]?.waitsFor ?? '', /^ReplicaSet web-\w+ \(0 of 2 Pods are available, 2 up to date\)$/);
+  t.regex(
+    found.chain[0]?.waitsFor ?? '',
+    /^ReplicaSet web-\w+ \(the Deployment has 0 of 2 Pods available, 2 up to date\)$/,
+  );
   t.regex(found.chain[2]?.waitsFor ?? '', /container c: ImagePullBackOff: Back-off pulling image "nginx:nope"/);
   t.regex(found.remedy ?? '', /correct the container's `image`/);
   const unasked = { ...container, state: { waiting: { reason: 'ImageInspectError', message: 'no answer' } } };
