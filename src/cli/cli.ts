@@ -6,6 +6,7 @@
  * Read next: usage.ts (flags), local/layout.ts, src/host/host.ts (runs a node).
  */
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { nearestNameHint } from '#src/base/nearest-name.ts';
 import type { SaveCodeCache } from '#src/host/compiled.ts';
 import { type Command, COMMANDS, usageFormsOf } from './command-table.ts';
 import { containerClusterOf } from './container/routing.ts';
@@ -30,9 +31,9 @@ const COMMAND_ALIASES: Record<string, string> = {
 
 const KUBECTL_COMMANDS = ['apply', 'cordon', 'delete', 'describe', 'drain', 'exec', 'get', 'uncordon'];
 
-/** Returns a hint to use kubectl if the unknown command is a kubectl command, and '' otherwise. */
-function kubectlHint(name: string): string {
-  return KUBECTL_COMMANDS.includes(name) ? `; use 'kubectl ${name}'` : '';
+/** Returns what the user of an unknown command has probably meant, or ''. */
+function commandHint(name: string): string {
+  return KUBECTL_COMMANDS.includes(name) ? `; use 'kubectl ${name}'` : nearestNameHint(name, Object.keys(COMMANDS));
 }
 
 /** Whether the running command is read-only. */
@@ -69,7 +70,9 @@ export async function main(args: string[], keepCode?: SaveCodeCache): Promise<nu
   }
   const command = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;
   if (!command) {
-    console.error(withUserInvocation(`kontiki: unknown command '${name}'${kubectlHint(name)}\n\n${help()}`));
+    console.error(
+      withUserInvocation(`kontiki: unknown command '${name}'${commandHint(name)}\n'kontiki help' lists the commands`),
+    );
     return 2;
   }
   handleClosedOutput(command);

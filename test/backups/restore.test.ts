@@ -361,7 +361,7 @@ test('a restore rehearsal creates an isolated copy of a namespace, waits for its
   const given = { client, clock, restores };
   t.like(await plane.run(rehearseRestore('shop', { ...given, dataplane: dataplane('userspace') })), {
     isGood: false,
-    why: 'not tried: this node does not enforce NetworkPolicies, which shield the copy',
+    why: 'not tried: it needs NetworkPolicies to isolate the restored Pods, and this node does not enforce them',
   });
   const result = await plane.run(rehearseRestore('shop', { ...given, dataplane: dataplane('sim') }));
   t.like(result, { namespace: 'shop', isGood: true, why: undefined });

@@ -80,6 +80,7 @@ test.serial(
   async (t) => {
     const cases: [words: string[], message: RegExp][] = [
       [['drain', 'n1'], /^kontiki: unknown command 'drain'; use 'kubectl drain'\n/],
+      [['staus'], /^kontiki: unknown command 'staus' \(status\?\)\n.*help' lists the commands\s*$/],
       [['backup'], /^kontiki backup: a subcommand is missing; it must be one of schedule, list, now, verify, export\n/],
       [
         ['wal', 'frob'],

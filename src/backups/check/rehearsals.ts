@@ -116,7 +116,7 @@ export async function rehearseRestore(
     if (open !== undefined)
       return resultOf(
         false,
-        `${FIXED_TEXTS.rehearsalSkipped}: ${open} does not enforce NetworkPolicies, which shield the copy`,
+        `${FIXED_TEXTS.rehearsalSkipped}: it needs NetworkPolicies to isolate the restored Pods, and ${open} does not enforce them`,
       );
     await remove();
     const { restore } = await restores.open(

@@ -20,6 +20,17 @@ interface ActorRow {
   transitions: { at: string; event: string; from: string; to: string; cause?: string }[];
 }
 
+/** A Pod's machine is `running` as soon as it supervises its containers, also while none of them has started. */
+const describeActorState = ({
+  kind,
+  state,
+  lifecycleState = state,
+  waitsFor,
+}: Pick<ActorRow, 'kind' | 'state' | 'lifecycleState' | 'waitsFor'>): string =>
+  kind === 'pod' && lifecycleState === 'running' && waitsFor !== ''
+    ? 'starting containers'
+    : describeLifecycleState(kind, lifecycleState);
+
 export async function actorsCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, ACTORS_COMMAND_FLAGS);
   const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
@@ -37,7 +48,7 @@ export async function actorsCommand(args: string[]): Promise<number> {
   if (isSilent) throw noNodeRespondsFault(layout, shape);
   for (const row of rows) {
     console.log(
-      `${row.node}  ${row.kind} ${row.namespace ? `${row.namespace}/` : ''}${row.name}  ${describeLifecycleState(row.kind, row.lifecycleState ?? row.state)}${row.waitsFor ? `  waits for ${row.waitsFor}` : ''}`,
+      `${row.node}  ${row.kind} ${row.namespace ? `${row.namespace}/` : ''}${row.name}  ${describeActorState(row)}${row.waitsFor ? `  waits for ${row.waitsFor}` : ''}`,
     );
     const decision = describeStateMachineDecision(row);
     if (decision !== '') console.log(`      last decision: ${decision}`);

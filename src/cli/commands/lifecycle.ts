@@ -14,7 +14,7 @@ import { stopNodeProcess, runningNodePid, spawnServer, waitFor, readNodeLogTail 
 import { archiveMembershipFiles, readNodeIdentityFile } from '../machine/anew.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { fetchClusterStatus, removedNodeMessage } from './status.ts';
-import { DATA_FLAG, readFlags, readTextFlag } from '../usage.ts';
+import { DATA_FLAG, dataFlagSuffix, readFlags, readTextFlag } from '../usage.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
@@ -127,6 +127,20 @@ export async function killLeaderCommand(args: string[]): Promise<number> {
     );
     return 0;
   }
+  // A voter that is not in the topology runs elsewhere, and may be alive.
+  const stopped = before.voters.filter(
+    (voter) =>
+      voter === leader.name ||
+      (shape.nodes.some(({ name }) => name === voter) && runningNodePid(layout, voter) === undefined),
+  );
+  if (2 * stopped.length >= before.voters.length) {
+    const message = `no leader can be elected, and the cluster takes no changes: ${stopped.length} of ${before.voters.length} voters are down (${stopped.join(', ')})`;
+    throw new Fault(
+      'CLI_NO_LEADER',
+      `${message}; 'kontiki start ${leader.name}${dataFlagSuffix(layout.directory)}' brings one back`,
+      'later',
+    );
+  }
   const after = await waitFor('a new leader', START_DEADLINE_MS, async () => {
     const status = await fetchClusterStatus(layout, shape);
     return status.leader !== null && status.leader !== leader.name ? status : undefined;
@@ -136,7 +150,10 @@ export async function killLeaderCommand(args: string[]): Promise<number> {
     throw new Fault('CLI_TIMEOUT', `${message}; 'kontiki start ${leader.name}' brings one back`, 'later', error);
   });
   console.log(`${after.leader} leads term ${after.term} after ${((performance.now() - killed) / 1000).toFixed(2)} s`);
-  console.log(`'${KONTIKI_INVOCATION} start ${leader.name}' brings ${leader.name} back`);
+  const warning = 2 * (stopped.length + 1) >= before.voters.length ? '; until then, one more loss ends the quorum' : '';
+  console.log(
+    `'${KONTIKI_INVOCATION} start ${leader.name}${dataFlagSuffix(layout.directory)}' brings ${leader.name} back${warning}`,
+  );
   return 0;
 }
 

@@ -264,7 +264,7 @@ async function playOnWorkers(
   const count = readIntegerFlag(flags, 'workers', 0, { min: 0, max: 256 });
   addAbortListener(signal, () => {
     campaign.stop();
-    process.stderr.write('ends after the runs that have begun; again: at once\n');
+    process.stderr.write('Finishing the current runs. Press Ctrl-C again to stop now.\n');
   });
   await runCampaignOnWorkers(campaign, {
     ...(count > 0 && { count }),

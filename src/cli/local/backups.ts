@@ -241,7 +241,7 @@ function rehearsalOf(
   if (rehearsedAt === undefined) return [];
   const what = `the namespace ${rehearsed} was restored in a rehearsal ${age(rehearsedAt)} ago`;
   if (rehearsalError?.startsWith(FIXED_TEXTS.rehearsalSkipped) === true)
-    return [`backup: ${rehearsed} was ${rehearsalError}`];
+    return [`backup: a test restore of the namespace ${rehearsed} was ${rehearsalError}`];
   if (rehearsalError !== undefined)
     return [`BACKUP not proven: ${what}, but it did not become ready: ${rehearsalError}`];
   return rehearsed === undefined ? [] : [`backup: ${what}, and all its Pods were ready after ${rehearsalSeconds} s`];

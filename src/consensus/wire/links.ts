@@ -247,7 +247,7 @@ export class PeerLinkSet {
     const opening = this.#connect({ address, kind: 'bulk', name }).then(
       (link) => this.#bulkOf(link, true),
       (error: unknown) => {
-        throw new Fault('WIRE_UNREACHABLE', `no bulk link to ${name}: ${errorMessageOf(error)}`, 'later', error);
+        throw new Fault('WIRE_UNREACHABLE', `cannot connect to node ${name}: ${errorMessageOf(error)}`, 'later', error);
       },
     );
     peer.bulk = opening;

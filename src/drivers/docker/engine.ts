@@ -106,6 +106,11 @@ export function dockerEngineFault(engine: DockerEngine, error: unknown, what: st
       error,
     );
   }
+  // The client ends a call that has timed out by closing its connection, so the two look alike.
+  if (code === 'ECONNRESET') {
+    const message = `the Docker engine at ${engine.where} has not finished a call (${what}: ${errorMessageOf(error)})`;
+    return new Fault('RUNTIME_UNAVAILABLE', `${message}; it is overloaded or restarting`, 'later', error);
+  }
   return new Fault(
     'RUNTIME_UNAVAILABLE',
     `no Docker engine answers at ${engine.where} (${what}: ${errorMessageOf(error)}); ${remedies('start it', 'set DOCKER_HOST to its address')}`,
