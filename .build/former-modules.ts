@@ -137,6 +137,8 @@ export const RENAMED_MODULES: Readonly<Record<string, readonly string[]>> = {
   ),
   'src/backups/ranges/content.ts': ['src/backups/format/volume-content.ts'],
   'src/backups/s3/xml.ts': ['src/backups/places/s3-xml.ts'],
+  'src/cli/local/remove-pods.ts': ['src/drivers/engines/remove-pods.ts'],
+  'src/drivers/engines/demo-name.ts': ['src/base/demo-image.ts'],
   'src/cli/joined.ts': ['src/cli/bundles.ts'],
   'src/drivers/docker/single-container-pods.ts': ['src/drivers/docker/sandboxless-pods.ts'],
   'src/drivers/docker/single-container-specs.ts': ['src/drivers/docker/sandboxless-specs.ts'],

@@ -3,6 +3,7 @@
  * a Pod from its machine, which a runtime of plain processes cannot do. Admission annotates such a Pod; the scheduler
  * and the kubelet act on the annotation.
  */
+import { isProcessRuntime } from '#src/base/process-runtime.ts';
 import type { Node } from './objects/node.ts';
 import type { Pod } from './objects/pod.ts';
 
@@ -16,7 +17,7 @@ export const enforcedPodSecurityLevel = ({ metadata }: Pod): string | undefined 
   metadata.annotations?.[POD_SECURITY_LEVEL_ANNOTATION];
 
 export const usesProcessRuntime = ({ status }: Node): boolean =>
-  status?.nodeInfo?.containerRuntimeVersion?.startsWith('kontiki-process:') === true;
+  isProcessRuntime(status?.nodeInfo?.containerRuntimeVersion);
 
 export const processRuntimeRejectionMessage = (level: string): string =>
   `the process runtime cannot enforce PodSecurity "${level}", because its Pods are processes with the files of the machine; ` +

@@ -1,6 +1,6 @@
 /**
- * Chooses a node's container runtime: Docker if an engine responds, otherwise plain processes on this host. The choice
- * is stored with the node's data, because its containers stay with that runtime.
+ * Chooses a node's container runtime: Docker if an engine responds, otherwise confined processes on this host. The choice
+ * is stored with the node's data, because its containers stay with their engine.
  * The engine is the one that `docker` would use (docker/engine-address.ts).
  */
 import { hash } from 'node:crypto';
@@ -8,16 +8,19 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { dirname, join, resolve } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { ImageVerification } from '#src/base/ports/runtime.ts';
+import type { ImageVerification, ProcessConfinement } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { HOST_FILE_ACCESS, processConfinementOf, WITHOUT_ENGINE } from '#src/base/process-runtime.ts';
 import type { HostPortRules } from './dataplane/host-port-rules.ts';
 import type { ContainerEngine } from './engines/pod-files.ts';
+import { removeAllPods } from './engines/remove-pods.ts';
+import { findProcessConfinement } from './process/confinement/confinement.ts';
 import { createProcessRuntime } from './process/process.ts';
 
 export interface RuntimeChoice {
   /**
-   * The requested runtime. `auto` selects the runtime that the node used before. On the first start, it selects
-   * `docker` if the engine responds within three seconds, otherwise `process`.
+   * The requested runtime. `auto` selects the engine that the node used before. A node that has had none selects
+   * `docker` if the engine responds, otherwise `process`.
    */
   wanted: 'auto' | 'docker' | 'containerd' | 'process';
   node: string;
@@ -36,7 +39,8 @@ export interface RuntimeChoice {
   log: Log;
 }
 
-const ENGINE_ANSWER_MS = 3000;
+/** A node that has an engine starts without its answer. One that chooses must not take a busy engine for none. */
+const ENGINE_ANSWER_MS = { kept: 3000, choosing: 10_000 };
 
 const PROCESS_LIMITS = [
   'the process runtime runs programs of this host: images are not unpacked, and CPU and memory limits, mounts and capabilities are not enforced',
@@ -62,21 +66,47 @@ export function keptRuntimeKind(directory: string): Kind | undefined {
   return holds('runtime/sandboxes') ? 'process' : undefined;
 }
 
-function keep(directory: string, kind: Kind): void {
-  mkdirSync(join(directory, dirname(KEPT)), { recursive: true });
-  writeFileSync(join(directory, KEPT), `${kind}\n`);
+/** The file with `RuntimeInfo.version`, if the node runs processes. */
+const PROCESS_VERSION = 'runtime/process-version';
+
+/** How the Pods of a node that has found no engine are confined. Earlier releases recorded nothing, and confined nothing. */
+export function keptProcessConfinement(directory: string): ProcessConfinement {
+  const path = join(directory, PROCESS_VERSION);
+  return (existsSync(path) ? processConfinementOf(readFileSync(path, 'utf8').trim()) : undefined) ?? 'unconfined';
+}
+
+/** Writes only a change, so that a node starts on a full disk. */
+function keep(path: string, value: string): void {
+  if (existsSync(path) && readFileSync(path, 'utf8').trim() === value) return;
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, `${value}\n`);
 }
 
 /**
- * Chooses and creates the runtime. Faults: RUNTIME_UNAVAILABLE or RUNTIME_PERMISSION if Docker was explicitly
- * requested.
+ * Chooses and creates the runtime of a starting node. Faults: RUNTIME_UNAVAILABLE or RUNTIME_PERMISSION if Docker was
+ * explicitly requested.
  */
 export async function chooseRuntime(choice: RuntimeChoice): Promise<ContainerEngine> {
   const log = choice.log.scope('runtime');
-  const kept = choice.wanted === 'auto' ? keptRuntimeKind(choice.directory) : undefined;
-  const runtime = await makeRuntime({ ...choice, wanted: kept ?? choice.wanted }, { log, isKept: kept !== undefined });
-  keep(choice.directory, runtime.kind);
-  return runtime.runtime;
+  const before = keptRuntimeKind(choice.directory);
+  const kept = choice.wanted === 'auto' && before !== 'process' ? before : undefined;
+  const { kind, runtime } = await makeRuntime(
+    { ...choice, wanted: kept ?? choice.wanted },
+    { log, isKept: kept !== undefined },
+  );
+  if (before === 'process' && kind !== 'process') {
+    // The engine starts these Pods again. The choice is recorded afterwards, so that a crash cannot leave them running twice.
+    const pods = await removeAllPods(processRuntime(choice, log), choice.clock);
+    log.info('stopped the Pods that ran as host processes; they start again as containers', { pods: pods.length });
+  }
+  if (kind === 'process') keep(join(choice.directory, PROCESS_VERSION), (await runtime.info()).version);
+  keep(join(choice.directory, KEPT), kind);
+  return runtime;
+}
+
+/** Opens a runtime that a stopped node may have used, and leaves the node's choice as it is. */
+export async function openRuntime(choice: RuntimeChoice & { wanted: Kind }): Promise<ContainerEngine> {
+  return (await makeRuntime(choice, { log: choice.log.scope('runtime'), isKept: false })).runtime;
 }
 
 async function makeRuntime(
@@ -84,25 +114,28 @@ async function makeRuntime(
   { log, isKept }: { log: Log; isKept: boolean },
 ): Promise<{ kind: Kind; runtime: ContainerEngine }> {
   if (choice.wanted === 'containerd') return { kind: 'containerd', runtime: await containerdRuntime(choice, log) };
-  if (choice.wanted !== 'process') {
-    try {
-      return { kind: 'docker', runtime: await dockerRuntime(choice, { log, isKept }) };
-    } catch (error) {
-      // A bug in this program must not be mistaken for a machine without an engine.
-      if (choice.wanted === 'docker' || !isFault(error)) throw error;
-      log.info('Docker is unavailable; running containers as host processes', { error: errorMessageOf(error) });
-    }
+  if (choice.wanted === 'process') return { kind: 'process', runtime: processRuntime(choice, log) };
+  try {
+    return { kind: 'docker', runtime: await dockerRuntime(choice, { log, isKept }) };
+  } catch (error) {
+    // A bug in this program must not be mistaken for a machine without an engine.
+    if (choice.wanted === 'docker' || !isFault(error)) throw error;
+    log.info('Docker is unavailable; running containers as host processes', { error: errorMessageOf(error) });
   }
-  const runtime = createProcessRuntime({
+  const confinement = await findProcessConfinement(resolve(choice.directory, 'runtime'), log);
+  return { kind: 'process', runtime: processRuntime(choice, log, confinement) };
+}
+
+const processRuntime = (choice: RuntimeChoice, log: Log, confinement?: ProcessConfinement): ContainerEngine =>
+  createProcessRuntime({
     // The path is absolute, because containers receive paths below it and have their own working directory.
     directory: resolve(choice.directory, 'runtime'),
     namespaces: choice.routed,
-    limits: PROCESS_LIMITS,
+    confinement,
+    limits: confinement === undefined ? PROCESS_LIMITS : [WITHOUT_ENGINE, HOST_FILE_ACCESS[confinement]],
     log,
     hostPorts: choice.hostPorts,
   });
-  return { kind: 'process', runtime };
-}
 
 async function containerdRuntime(
   { node, directory, routed, ...rest }: RuntimeChoice,
@@ -134,7 +167,7 @@ async function dockerRuntime(
   const { connectDockerEngine, createDockerRuntime, pingDockerEngine } = await import('./docker/docker.ts');
   const docker = connectDockerEngine();
   try {
-    await pingDockerEngine(docker, ENGINE_ANSWER_MS);
+    await pingDockerEngine(docker, isKept ? ENGINE_ANSWER_MS.kept : ENGINE_ANSWER_MS.choosing);
   } catch (error) {
     // The node's containers keep running in the engine, so the node waits for it and is not ready in the meantime.
     if (!isKept) throw error;

@@ -5,7 +5,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
-import { removeAllPods } from '#src/cli/local/remove-pods.ts';
+import { removeAllPods } from '#src/drivers/engines/remove-pods.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { PodContainerIndex } from '#src/drivers/pod-fence/container-index.ts';
 import { withPodFence } from '#src/drivers/pod-fence/fenced-runtime.ts';

@@ -22,6 +22,13 @@ export interface RuntimeInfo {
   limits: string[];
 }
 
+/**
+ * How the host's files are protected from Pods that are processes only because no container engine was found.
+ * `confined`: each container has its own root directory, in which they are read-only. `landlock`: their contents and
+ * names are protected, but not their modes, owners and times. `unconfined`: the kernel allows neither.
+ */
+export type ProcessConfinement = 'confined' | 'landlock' | 'unconfined';
+
 /** An SELinux label. The container engine chooses the fields that are omitted. */
 export type SeLinuxLabel = Partial<Record<'user' | 'role' | 'type' | 'level', string>>;
 

@@ -14,7 +14,8 @@ import { unlinkKubeletDirectories } from '#src/drivers/plugins/host-links.ts';
 import { unmountBelow } from '#src/drivers/plugins/unmount.ts';
 import { removeSecretTmpfs } from '#src/drivers/volumes/secret-memory.ts';
 import { createLog } from '#src/drivers/log/log.ts';
-import { chooseRuntime } from '#src/drivers/runtime.ts';
+import { removeAllPods } from '#src/drivers/engines/remove-pods.ts';
+import { openRuntime } from '#src/drivers/runtime.ts';
 import { CURRENT_RELAY_ID_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
 import { stopWaitingProxy } from '#src/host/waiting-proxy.ts';
 import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
@@ -22,7 +23,6 @@ import { cleanUp } from '#src/volumes/process/device.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { acquireDirectoryLock } from './directory-lock.ts';
 import type { ClusterTopology } from './layout.ts';
-import { removeAllPods } from './remove-pods.ts';
 
 export interface StoppedNode {
   /** The node's data directory, from which its name is read. */
@@ -155,7 +155,7 @@ async function removeContainers({ directory, runtime }: StoppedNode, name: strin
 
 async function removeOf(wanted: Used, node: string, directory: string): Promise<string[]> {
   const clock = createClock();
-  const runtime = await chooseRuntime({
+  const runtime = await openRuntime({
     wanted,
     node,
     directory,

@@ -75,7 +75,7 @@ function limitTasks(call: Syscall): void {
 
 /** See "Effect of user ID changes on capabilities" and "Ambient" in capabilities(7). */
 function dropPrivileges(call: Syscall, { userId, hasLowPorts }: ConfinementPlan): void {
-  const prctl = (option: number, first: number, second = 0): void => call('prctl', option, first, second, 0, 0);
+  const prctl = (option: number, first: number, second = 0): number => call('prctl', option, first, second, 0, 0);
   const last = Number(readFileSync('/proc/sys/kernel/cap_last_cap', 'latin1'));
   for (let capability = 0; capability <= last; capability += 1)
     if (!hasLowPorts || capability !== CAP_NET_BIND_SERVICE) prctl(PR.CAPBSET_DROP, capability);

@@ -20,11 +20,9 @@ import {
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { isReadOnly } from './own-folder.ts';
-import { descriptorPath, errnoOf, O_PATH, type Syscall } from './syscalls.ts';
+import { descriptorPath, errnoOf, MNT_DETACH, MS, O_PATH, type Syscall } from './syscalls.ts';
 
 const CLONE_NEWNS = 0x2_0000;
-const MS = { RDONLY: 1, NOSUID: 2, NODEV: 4, NOEXEC: 8, REMOUNT: 32, BIND: 4096, REC: 0x4000, PRIVATE: 0x4_0000 };
-const MNT_DETACH = 2;
 
 /** The mount point at which the new root is assembled. Any directory that exists everywhere would do. */
 const STAGE = '/dev';
@@ -87,7 +85,7 @@ export function enterPrivateRoot(call: Syscall, { readable, writable, hidden, li
 
 const isLink = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true;
 
-const mountEmpty = (call: Syscall, at: string): void =>
+const mountEmpty = (call: Syscall, at: string): number =>
   call('mount', 'tmpfs', at, 'tmpfs', MS.NOSUID | MS.NODEV | MS.NOEXEC, 'mode=0755,size=16m');
 
 function bind(call: Syscall, [path, descriptor]: [string, number], access: Access): void {
@@ -95,7 +93,8 @@ function bind(call: Syscall, [path, descriptor]: [string, number], access: Acces
   const target = mountPoint(call, path, source.isDirectory());
   const visible = statSync(target);
   if (access === 'read' && visible.dev === source.dev && visible.ino === source.ino) return;
-  const attach = (flags: number): void => call('mount', descriptorPath(descriptor), target, '', MS.BIND | flags, '');
+  const attach = (flags: number): void =>
+    void call('mount', descriptorPath(descriptor), target, '', MS.BIND | flags, '');
   if (access === 'unchanged') return attach(MS.REC);
   // In a user namespace, a mount cannot be separated from those below it, and keeps the flag noexec.
   orElse('EINVAL', attach, MS.REC);

@@ -16,10 +16,14 @@ const SIGNATURES = {
   getrlimit: ['i32', 'pointer'],
   setrlimit: ['i32', 'pointer'],
   fcntl: ['i32', 'i32', 'i32'],
+  signal: ['i32', 'u64'],
+  sigprocmask: ['i32', 'pointer', 'pointer'],
+  /** For the calls that libc has no function for. */
+  syscall: ['u64', 'u64', 'u64', 'u64', 'u64', 'u64'],
 };
 
 /** Calls a function of libc. @throws an Error with the `code` of errno, as Node's own functions do. */
-export type Syscall = (name: keyof typeof SIGNATURES, ...args: (string | number | ArrayBuffer)[]) => void;
+export type Syscall = (name: keyof typeof SIGNATURES, ...args: (string | number | ArrayBuffer)[]) => number;
 
 export function loadSyscalls(): Syscall {
   const ffi = loadFfi();
@@ -36,7 +40,8 @@ export function loadSyscalls(): Syscall {
         ? BigInt(value)
         : value;
     });
-    if (Number(functions[name]!(...values)) >= 0) return;
+    const result = Number(functions[name]!(...values));
+    if (result >= 0) return result;
     const number = -ffi.getInt32(errno, 0);
     const paths = args.filter((value) => typeof value === 'string' && value.startsWith('/')) as string[];
     const message = `${[name, ...paths].join(' ')}: ${getSystemErrorMessage(number)}`;
@@ -45,6 +50,20 @@ export function loadSyscalls(): Syscall {
 }
 
 export const errnoOf = (error: unknown): string => (error as NodeJS.ErrnoException | undefined)?.code ?? '';
+
+/** The flags of mount(2). */
+export const MS = {
+  RDONLY: 1,
+  NOSUID: 2,
+  NODEV: 4,
+  NOEXEC: 8,
+  REMOUNT: 32,
+  BIND: 4096,
+  REC: 0x4000,
+  UNBINDABLE: 0x2_0000,
+  PRIVATE: 0x4_0000,
+};
+export const MNT_DETACH = 2;
 
 /** The flag O_PATH of open(2), which Node has no name for: a descriptor that only names a file. */
 export const O_PATH = 0o10_000_000;

@@ -8,7 +8,7 @@ import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isCgroupV2, rejectMemoryLimitBelowUsage } from '../engines/cgroup.ts';
 import { killContainerCgroup, setContainerPidsLimit } from '../engines/cgroup-settings.ts';
 import { isContainerProcess } from '../engines/container-processes.ts';
-import { isDemoImage } from '../engines/demo-name.ts';
+import { isDemoImage } from '#src/base/demo-image.ts';
 import { createTerminationMessageFile } from '../engines/message-files.ts';
 import { nodeProvidedFileMounts, rejectRecursiveReadOnly } from '../engines/mounts.ts';
 import { hasCapSysResource } from '../engines/security.ts';

@@ -15,7 +15,7 @@ import type {
 } from '#src/base/ports/runtime.ts';
 import { exportImage, importImages, runCtr } from '../engines/ctr.ts';
 import { imageNameInContainerEngine } from '../engines/demo-image.ts';
-import { isDemoImage } from '../engines/demo-name.ts';
+import { isDemoImage } from '#src/base/demo-image.ts';
 import { createInstalledImageRecords, isImageInstalledFromCluster } from '../engines/image-receipts.ts';
 import { createPulledImages, IMAGE_UNUSED_MS_MIN, type PulledImages } from '../engines/pulled-images.ts';
 import { createImageAccessControl } from '../image-access.ts';

@@ -10,7 +10,7 @@ import { fullImageName } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage, ImageVerification, InstalledImageRecords, Runtime } from '#src/base/ports/runtime.ts';
 import { imageNameInContainerEngine } from '../engines/demo-image.ts';
-import { isDemoImage } from '../engines/demo-name.ts';
+import { isDemoImage } from '#src/base/demo-image.ts';
 import { createInstalledImageRecords, isImageInstalledFromCluster } from '../engines/image-receipts.ts';
 import { createPulledImages, IMAGE_UNUSED_MS_MIN, type PulledImages } from '../engines/pulled-images.ts';
 import { createImageAccessControl } from '../image-access.ts';

@@ -8,7 +8,7 @@ import {
   demoImageVersion,
   imageNameInContainerEngine,
 } from '../engines/demo-image.ts';
-import { DEMO_IMAGE } from '../engines/demo-name.ts';
+import { DEMO_IMAGE } from '#src/base/demo-image.ts';
 import { buildPauseImage } from '../engines/pause-image.ts';
 import { streamTarArchive } from '../engines/tar.ts';
 import { awaitDockerStream, callDockerEngine, type DockerEngine, dockerErrorMessage } from './engine.ts';

@@ -2,7 +2,7 @@
  * Does work on volumes that needs root, for a node that does not run as root. Containers write to the volumes as root.
  */
 import { imageNameInContainerEngine } from '../engines/demo-image.ts';
-import { DEMO_IMAGE } from '../engines/demo-name.ts';
+import { DEMO_IMAGE } from '#src/base/demo-image.ts';
 import { callDockerEngine, type DockerEngine } from './engine.ts';
 import type { DockerImages } from './images.ts';
 

@@ -2,7 +2,7 @@
 import type { ContainerCreateOptions, HostConfig } from 'dockerode';
 import type { ContainerMount, ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { imageNameInContainerEngine } from '../engines/demo-image.ts';
-import { isDemoImage } from '../engines/demo-name.ts';
+import { isDemoImage } from '#src/base/demo-image.ts';
 import { type BindMount, nodeProvidedFileMounts, type NodeProvidedFiles } from '../engines/mounts.ts';
 import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import { bindOptionsOf, DOCKER_MOUNT_PROPAGATION } from './read-only-mounts.ts';

@@ -9,7 +9,7 @@ import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
-import { DEMO_IMAGE, isDemoImage } from './demo-name.ts';
+import { DEMO_IMAGE, isDemoImage } from '#src/base/demo-image.ts';
 import { WGET_SCRIPT, wgetTarEntries } from './demo-wget.ts';
 import { withParentFolders } from './parent-folders.ts';
 import type { TarEntry } from './tar.ts';

@@ -1,15 +1,28 @@
-/** Builds tar archives for images. All timestamps are 0, so that equal contents give equal bytes. */
-import { createReadStream, statSync } from 'node:fs';
+/** Builds tar archives for images and containers. Timestamps are 0 by default, so that equal contents give equal bytes. */
+import { createReadStream, lstatSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { pack, type Pack } from 'tar-stream';
 
-export type TarEntry =
+export type TarEntry = { metadata?: { uid: number; gid: number; mtime: Date } } & (
   | { path: string; type: 'file'; content: Uint8Array; mode?: number }
   /** A `copy` entry is read from this host while the archive is written. */
   | { path: string; type: 'copy'; source: string; mode?: number }
   | { path: string; type: 'link'; target: string }
-  | { path: string; type: 'directory'; mode?: number };
+  | { path: string; type: 'directory'; mode?: number }
+);
+
+/** Lists a file or a directory tree, to be unpacked at `path`. This user's files go to root. Sockets and pipes are left out. */
+export function tarEntriesOfTree(source: string, path: string): TarEntry[] {
+  const stats = lstatSync(source);
+  const owner = stats.uid === process.getuid?.() && stats.uid !== 0 ? { uid: 0, gid: 0 } : stats;
+  const common = { path, mode: stats.mode & 0o7777, metadata: { uid: owner.uid, gid: owner.gid, mtime: stats.mtime } };
+  if (stats.isSymbolicLink()) return [{ ...common, type: 'link', target: readlinkSync(source) }];
+  if (stats.isFile()) return [{ ...common, type: 'copy', source }];
+  if (!stats.isDirectory()) return [];
+  const below = readdirSync(source).flatMap((name) => tarEntriesOfTree(`${source}/${name}`, `${path}/${name}`));
+  return [{ ...common, type: 'directory' }, ...below];
+}
 
 export function streamTarArchive(entries: TarEntry[]): AsyncIterable<Buffer> {
   const archive = pack();
@@ -27,6 +40,7 @@ async function fill(archive: Pack, entries: TarEntry[]): Promise<void> {
     const common = {
       name: entry.path,
       mtime: new Date(0),
+      ...entry.metadata,
       mode: entry.type === 'link' ? 0o777 : (entry.mode ?? 0o755),
     };
     if (entry.type === 'copy') {

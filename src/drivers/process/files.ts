@@ -1,7 +1,7 @@
 /** The files of the process runtime. */
 import { accessSync, constants, existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
+import type { ContainerSpec, ProcessConfinement, SandboxSpec } from '#src/base/ports/runtime.ts';
 
 export interface SandboxRecordFile {
   id: string;
@@ -19,6 +19,8 @@ export interface ContainerRecordFile {
   createdAtMs: number;
   /** True once the shim has been launched. */
   started: boolean;
+  /** How the container was started. If absent, it has the host's files as the node has them. */
+  confinement?: Exclude<ProcessConfinement, 'unconfined'> | undefined;
 }
 
 export interface ShimStateFile {
@@ -43,6 +45,7 @@ export function listDirectorySorted(directory: string): string[] {
 }
 
 export interface ProcessRuntimeFiles {
+  directory: string;
   sandboxes: string;
   containers: string;
   volumes: string;
@@ -65,6 +68,7 @@ export function processRuntimePaths(directory: string): ProcessRuntimeFiles {
     join(directory, name),
   ) as [string, string, string];
   return {
+    directory,
     sandboxes,
     containers,
     volumes,
@@ -76,18 +80,21 @@ export function processRuntimePaths(directory: string): ProcessRuntimeFiles {
   };
 }
 
+export const missingProgramMessage = (program: string): string =>
+  `exec: "${program}": executable file not found (the process runtime runs the host's files; images need Docker)`;
+
 /**
  * Whether a program exists and is executable. This is checked in advance, because under nsenter a missing program would
  * look as if it had run and failed.
  */
 export function isProgramExecutable(
   program: string,
-  { cwd, env }: { cwd: string; env: Record<string, string> },
+  { cwd, env, root = '' }: { cwd: string; env: Record<string, string>; root?: string },
 ): boolean {
   const places = program.includes('/') ? [''] : (env['PATH'] ?? '').split(':').map((place) => `${place}/`);
   return places.some((place) => {
     try {
-      accessSync(resolve(cwd, `${place}${program}`), constants.X_OK);
+      accessSync(root + resolve(cwd, `${place}${program}`), constants.X_OK);
       return true;
     } catch {
       return false; // The program is missing or not executable.

@@ -6,7 +6,8 @@ import { userInfo } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { Fault } from '#src/base/fault.ts';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
-import { DEMO_IMAGE, isDemoImage } from '../engines/demo-name.ts';
+import { hostProgramOf } from '#src/base/process-runtime.ts';
+import { DEMO_IMAGE, isDemoImage } from '#src/base/demo-image.ts';
 import { findProgram } from '../system/commands.ts';
 import { bootId, processStartTime } from '../system/process-identity.ts';
 import type { SandboxRecordFile } from './files.ts';
@@ -20,6 +21,11 @@ const DEMO = fileURLToPath(new URL('../engines/demo-server.js', import.meta.url)
 export const NODE_LIBRARY_PATH_ENV: Record<string, string> =
   process.env['LD_LIBRARY_PATH'] === undefined ? {} : { LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] };
 
+export const HOST_PROCESS_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+
+/** What kontiki/demo needs of the host. */
+export const DEMO_PROGRAM_FILES = [process.execPath, DEMO, ...(process.env['LD_LIBRARY_PATH']?.split(':') ?? [])];
+
 /** The directory in which programs look for token, ca.crt and namespace. */
 const SERVICE_ACCOUNT_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 
@@ -27,14 +33,10 @@ const SERVICE_ACCOUNT_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 export function hostProcessCommand(spec: ContainerSpec): string[] {
   if (spec.command && spec.command.length > 0) return [...spec.command, ...(spec.args ?? [])];
   if (isDemoImage(spec.image)) return [process.execPath, DEMO, ...(spec.args ?? [])];
-  // Without a command, the arguments are used as the command, as for images without an entrypoint (busybox, alpine,
-  // debian): `kubectl run -it --image=busybox -- sh`. Arguments that start with a flag are rejected, since they need an
-  // entrypoint.
-  const [program] = spec.args ?? [];
-  if (program !== undefined && program !== '' && !program.startsWith('-')) return [...(spec.args ?? [])];
+  if (hostProgramOf(spec) !== undefined) return [...(spec.args ?? [])];
   throw new Fault(
     'RUNTIME_IMAGE_PULL',
-    `the process runtime has no images, so '${spec.image}' cannot be run by itself; give the container a command (a program of this host), use ${DEMO_IMAGE}, or start a Docker engine`,
+    `the process runtime has no images, so '${spec.image}' cannot be run by itself; give the container a command (a program of this host), use ${DEMO_IMAGE}, or start a Docker engine and restart the cluster`,
     'never',
   );
 }
@@ -42,11 +44,16 @@ export function hostProcessCommand(spec: ContainerSpec): string[] {
 export function hostProcessEnvironment(
   spec: ContainerSpec,
   sandbox: SandboxRecordFile,
-  options: { namespaces: boolean; messageFile?: string | undefined },
+  options: {
+    namespaces: boolean;
+    messageFile?: string | undefined;
+    home?: string | undefined;
+    areVolumesMounted?: boolean;
+  },
 ): Record<string, string> {
   const env: Record<string, string> = {
-    PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
-    HOME: homeOfThisUser(),
+    PATH: HOST_PROCESS_PATH,
+    HOME: options.home ?? homeOfThisUser(),
     HOSTNAME: sandbox.spec.hostname,
   };
   if (!options.namespaces && sandbox.spec.podIp && !sandbox.spec.hostNetwork) {
@@ -59,9 +66,10 @@ export function hostProcessEnvironment(
     env['NODE_NAME'] = sandbox.spec.labels['kontiki.node'] ?? '';
   }
   for (const mount of spec.mounts) {
-    env[`KONTIKI_VOLUME_${mount.volume.toUpperCase().replaceAll(/[^A-Z0-9]/g, '_')}`] = mount.hostPath;
+    const path = options.areVolumesMounted ? mount.containerPath : mount.hostPath;
+    env[`KONTIKI_VOLUME_${mount.volume.toUpperCase().replaceAll(/[^A-Z0-9]/g, '_')}`] = path;
     // The service account volume gets a fixed variable, because its name differs in each Pod.
-    if (mount.containerPath === SERVICE_ACCOUNT_PATH) env['KONTIKI_SERVICEACCOUNT'] = mount.hostPath;
+    if (mount.containerPath === SERVICE_ACCOUNT_PATH) env['KONTIKI_SERVICEACCOUNT'] = path;
   }
   if (options.messageFile !== undefined) env['KONTIKI_TERMINATION_MESSAGE'] = options.messageFile;
   for (const { name, value } of spec.env) env[name] = value;

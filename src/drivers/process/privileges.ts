@@ -7,7 +7,11 @@ import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { findProgram } from '../system/commands.ts';
 
 function refuse(what: string, why: string): never {
-  throw new Fault('RUNTIME_UNSUPPORTED', `${what}: ${why}; start a Docker engine for this Pod`, 'never');
+  throw new Fault(
+    'RUNTIME_UNSUPPORTED',
+    `${what}: ${why}; start a Docker engine for this Pod, and restart the cluster`,
+    'never',
+  );
 }
 
 /** Rejects sandbox settings that the process runtime cannot apply. Faults: RUNTIME_UNSUPPORTED. */
@@ -52,6 +56,26 @@ export function setprivArguments(spec: ContainerSpec, who: Who = self()): string
     ...(spec.noNewPrivileges ? ['--no-new-privs'] : []),
   ];
   return args.length > 0 ? setpriv(args) : [];
+}
+
+/** The default capabilities of container engines, except MKNOD: no device filter would keep a container from the disks. */
+const CONFINED_CAPABILITIES =
+  'AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL NET_BIND_SERVICE NET_RAW SETFCAP SETGID SETPCAP SETUID SYS_CHROOT'.split(
+    ' ',
+  );
+
+/** Takes away the capabilities with which a confined container could make the host's files writable again. */
+export function confinedSetprivArguments(): string[] {
+  const capabilities = self().uid === 0 ? capabilityArgs(CONFINED_CAPABILITIES, ['ALL']) : ['--inh-caps=-all'];
+  return setpriv([...capabilities, '--no-new-privs']);
+}
+
+/** Rejects a container that asks for more than `confinedSetprivArguments` leaves it. Faults: RUNTIME_UNSUPPORTED. */
+export function rejectUnconfinable({ privileged, capabilities }: ContainerSpec): void {
+  const why = "no container engine was found, and a process with that right could change this machine's files";
+  if (privileged) refuse('securityContext.privileged', why);
+  const further = capabilities?.add.find((name) => !CONFINED_CAPABILITIES.includes(name));
+  if (further !== undefined) refuse(`securityContext.capabilities.add has ${further}`, why);
 }
 
 function refuseUnkept(spec: ContainerSpec): void {

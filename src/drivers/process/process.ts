@@ -2,11 +2,12 @@
  * The runtime that needs no engine: a container is a process of this host under a detached shim. With privileges each
  * Pod has its own network namespace, held by a sleeping process. All state is on disk, and processes are found again
  * after kill -9 of the node by pid, start time and boot id.
- * Read next: shim.js (the supervisor of a container), start.ts, files.ts, state.ts, drivers/engines/log-files.ts.
+ * Read next: shim.js (the supervisor of a container), start.ts, files.ts, state.ts, confinement/confinement.ts.
  */
 import { existsSync, mkdirSync } from 'node:fs';
+import { processRuntimeVersion } from '#src/base/process-runtime.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
-import { DEMO_IMAGE, isDemoImage } from '../engines/demo-name.ts';
+import { DEMO_IMAGE, isDemoImage } from '#src/base/demo-image.ts';
 import { dialInsideNetns } from '../engines/dial-inside.ts';
 import { dialTcp, wrapConnectionInTls } from '../engines/dial.ts';
 import { openCriLogFile } from '../engines/log-files.ts';
@@ -20,15 +21,15 @@ import { callOnShare } from '../volumes/share-calls.ts';
 import { findShareOnPath } from '../volumes/shares.ts';
 import { openSubPath } from '../volumes/sub-path.ts';
 import { fileSizeOrZero } from '../volumes/volumes.ts';
+import { launchOfExec } from './container-launch.ts';
 import { createProcessExitEvents } from './events.ts';
 import { type ContainerRecordFile, processRuntimeFiles } from './files.ts';
-import { hostProcessCommand, hostProcessEnvironment } from './launch.ts';
-import { setprivArguments } from './privileges.ts';
+import { hostProcessCommand } from './launch.ts';
+import { rejectUnconfinable, setprivArguments } from './privileges.ts';
 import { createProcessRuntimeRecords, type ProcessRuntimeRecords, signalContainerProcesses } from './records.ts';
-import { resolvConfWrapperArgs } from './resolv-conf.ts';
 import { createProcessSandboxes, newProcessRuntimeId } from './sandboxes.ts';
 import { attachToHostProcess, startHostProcessExec } from './sessions.ts';
-import { type ProcessRuntimeOptions, RESOLV_CONF_FILE_NAME, startShim } from './start.ts';
+import { type ProcessRuntimeOptions, startShim } from './start.ts';
 import { readProcessContainerState, readProcessSandboxState } from './state.ts';
 import { readProcessContainerUsage } from './usage.ts';
 import { createProcessVolumes, imagesUnsupportedFault } from './volumes.ts';
@@ -46,7 +47,7 @@ export function createProcessRuntime(options: ProcessRuntimeOptions): ContainerE
     volumes: createProcessVolumes(files.volumes, options.log),
     info: () =>
       Promise.resolve({
-        version: `kontiki-process://${process.versions.node}`,
+        version: processRuntimeVersion(process.versions.node, options.confinement),
         idScheme: 'kontiki',
         containers: 'hostProcess',
         network: options.namespaces ? 'netns' : 'loopback',
@@ -103,11 +104,13 @@ function containerCalls(
   | 'diskParts'
 > {
   const { files } = records;
+  const confinement = options.confinement === 'unconfined' ? undefined : options.confinement;
   return {
     async createContainer(sandboxId, spec) {
       records.sandbox(sandboxId);
       hostProcessCommand(spec);
       setprivArguments(spec);
+      if (confinement !== undefined) rejectUnconfinable(spec);
       const mounts = await Array.fromAsync(spec.mounts, async ({ subPath, ...mount }) =>
         subPath ? { ...mount, hostPath: await openedAt(mount.hostPath, subPath) } : mount,
       );
@@ -124,7 +127,7 @@ function containerCalls(
       return { id };
     },
     async startContainer(id) {
-      const file = records.container(id);
+      const file = { ...records.container(id), confinement };
       const { namespaces, log } = options;
       await startShim(files, { file, sandbox: records.sandbox(file.sandboxId), namespaces, log });
     },
@@ -150,7 +153,7 @@ function containerCalls(
       });
       return await readProcessContainerUsage(running);
     },
-    // A container's processes can write anywhere on the host, so only its log is counted.
+    // A container has no writable layer on disk, so only its log is counted.
     diskParts: (id) => Promise.resolve().then(() => ({ logBytes: fileSizeOrZero(files.container(id, 'log')) })),
   };
 }
@@ -188,12 +191,7 @@ function sessionCalls(
         const sandbox = records.sandbox(file.sandboxId);
         return startHostProcessExec({
           ...execOptions,
-          env: hostProcessEnvironment(file.spec, sandbox, options),
-          cwd: file.spec.workingDir ?? '/',
-          privileges: [
-            ...resolvConfWrapperArgs(sandbox.spec.dns, files.container(id, RESOLV_CONF_FILE_NAME)),
-            ...setprivArguments(file.spec),
-          ],
+          launch: launchOfExec({ files, file, sandbox, namespaces: options.namespaces }, execOptions.command[0] ?? ''),
           netnsPath: readProcessSandboxState(sandbox).netnsPath,
         });
       }),

@@ -20,6 +20,13 @@ function mayMount(unshare: string): boolean {
   return canMount;
 }
 
+/** Returns false if the container uses the host's file. */
+export function writeOwnResolvConf(dns: DnsSpec | undefined, path: string): boolean {
+  if (dns === undefined || process.getuid?.() !== 0) return false;
+  writeFileSync(path, buildResolvConf(dns, hostResolvConf()), { mode: 0o644 });
+  return true;
+}
+
 /**
  * The arguments to put before the command so that it sees its own resolv.conf; empty if the host's file is used. `path`
  * is where the container's file is written.
@@ -27,7 +34,6 @@ function mayMount(unshare: string): boolean {
 export function resolvConfWrapperArgs(dns: DnsSpec | undefined, path: string): string[] {
   const unshare = findProgram('unshare');
   const sh = findProgram('sh');
-  if (dns === undefined || process.getuid?.() !== 0 || !unshare || !sh || !mayMount(unshare)) return [];
-  writeFileSync(path, buildResolvConf(dns, hostResolvConf()), { mode: 0o644 });
+  if (!unshare || !sh || !writeOwnResolvConf(dns, path) || !mayMount(unshare)) return [];
   return [unshare, ...NAMESPACE, sh, '-c', 'mount --bind "$0" /etc/resolv.conf 2>/dev/null; exec "$@"', path];
 }

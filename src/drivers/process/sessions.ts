@@ -8,7 +8,7 @@ import { createOutputFrameParser, type OutputHandler } from '../engines/output-f
 import { findProgram } from '../system/commands.ts';
 import { openCriLogFile } from '../engines/log-files.ts';
 import { writeWithBackpressure } from '../system/pipes.ts';
-import { isProgramExecutable } from './files.ts';
+import type { ProcessLaunch } from './confinement/confinement.ts';
 
 /** The exit code after SIGKILL. */
 const KILLED = 137;
@@ -36,9 +36,10 @@ function resizeTerminal(scriptPid: number, size: { columns: number; rows: number
   if (stty === undefined || scriptPid <= 1) return;
   try {
     const [child = ''] = readFileSync(`/proc/${scriptPid}/task/${scriptPid}/children`, 'utf8').trim().split(' ');
+    // The terminal is opened through /proc, because a confined container has its own /dev/pts.
     const terminal = readdirSync(`/proc/${child}/fd`)
-      .map((fd) => readlinkSync(`/proc/${child}/fd/${fd}`))
-      .find((target) => target.startsWith('/dev/pts/'));
+      .map((fd) => `/proc/${child}/fd/${fd}`)
+      .find((path) => readlinkSync(path).startsWith('/dev/pts/'));
     if (terminal === undefined) return;
     spawn(stty, ['-F', terminal, 'cols', String(size.columns), 'rows', String(size.rows)], { stdio: 'ignore' }).on(
       'error',
@@ -53,23 +54,24 @@ export function startHostProcessExec(options: {
   command: string[];
   tty: boolean;
   stdin: boolean;
-  env: Record<string, string>;
-  cwd: string;
   netnsPath: string | undefined;
-  /** The wrapper arguments that limit the command's privileges. They go before the command (launch.ts). */
-  privileges: string[];
+  /** Undefined if the container has no such program. */
+  launch: ProcessLaunch | undefined;
 }): ExecSession {
-  const { tty, netnsPath, privileges } = options;
+  const { tty, netnsPath, launch } = options;
+  const failure = (why: string, cause?: Error): Fault =>
+    new Fault('RUNTIME_START_FAILED', `exec: "${options.command[0]}": ${why}`, 'never', cause);
+  if (launch === undefined) {
+    const exited = Promise.reject(failure('executable file not found in $PATH'));
+    exited.catch(() => undefined); // The caller receives the error when it awaits `exited`.
+    return sessionWithoutInput({ pump: () => Promise.resolve(), cancel: () => undefined }, exited);
+  }
   const command = tty ? wrapCommandInPty(options.command) : options.command;
-  const nsenter = findProgram('nsenter') ?? 'nsenter';
-  const isKnown = isProgramExecutable(command[0] ?? '', options);
-  // A missing program is spawned without wrappers, so that the failure is reported as "not found".
-  const [program = '', ...args] = isKnown
-    ? [...(netnsPath ? [nsenter, `--net=${netnsPath}`, '--'] : []), ...privileges, ...command]
-    : command;
+  const network = netnsPath ? [findProgram('nsenter') ?? 'nsenter', `--net=${netnsPath}`, '--'] : [];
+  const [program = '', ...args] = [...network, ...launch.wrapper, ...command];
   const child = spawn(program, args, {
-    env: tty ? { TERM: 'xterm', SHELL: '/bin/sh', ...options.env } : options.env,
-    cwd: options.cwd,
+    env: tty ? { TERM: 'xterm', SHELL: '/bin/sh', ...launch.env } : launch.env,
+    cwd: launch.cwd,
     stdio: ['pipe', 'pipe', 'pipe'],
   });
   try {
@@ -82,10 +84,7 @@ export function startHostProcessExec(options: {
   // With a terminal, stdin stays open, because script(1) closes the terminal when its input ends.
   if (!options.stdin && !tty) child.stdin.end();
   const exited = new Promise<{ exitCode: number }>((resolve, reject) => {
-    child.once('error', (error) => {
-      const why = isKnown ? error.message : 'executable file not found in $PATH';
-      reject(new Fault('RUNTIME_START_FAILED', `exec: "${options.command[0]}": ${why}`, 'never', error));
-    });
+    child.once('error', (error) => reject(failure(error.message, error)));
     child.once('close', (code) => resolve({ exitCode: code ?? KILLED }));
   });
   exited.catch(() => undefined); // The caller receives the error when it awaits `exited`.
@@ -110,6 +109,15 @@ export function startHostProcessExec(options: {
   };
 }
 
+const sessionWithoutInput = (output: OutputStream, exited: ExecSession['exited']): ExecSession => ({
+  output,
+  write: () => Promise.resolve(),
+  closeStdin: () => undefined,
+  resize: () => undefined,
+  cancel: () => output.cancel(),
+  exited,
+});
+
 /**
  * Attaches to a container. A container with stdin or a terminal has a socket at its shim, which streams in both
  * directions. For other containers the log is followed line by line, starting now.
@@ -128,15 +136,7 @@ export async function attachToHostProcess(at: {
       { follow: true, timestamps: false, tailLines: 0 },
       () => at.exitCodeOf() !== undefined,
     );
-    const nothing = (): undefined => undefined;
-    return {
-      output,
-      write: () => Promise.resolve(),
-      closeStdin: nothing,
-      resize: nothing,
-      cancel: () => output.cancel(),
-      exited: exitedOf(),
-    };
+    return sessionWithoutInput(output, exitedOf());
   }
   const socket = await connectTo(at.directory);
   const frame = (type: number, payload: Uint8Array): Promise<void> => {

@@ -243,7 +243,7 @@ const child = spawn(inside[0], inside[1], {
   env: spec.tty ? { TERM: 'xterm', SHELL: '/bin/sh', ...spec.env } : spec.env,
   detached: true,
   // A terminal needs an open stdin, because script(1) exits when its input ends.
-  stdio: [spec.stdin || spec.tty ? 'pipe' : 'ignore', 'pipe', 'pipe'],
+  stdio: [spec.stdin || spec.tty ? 'pipe' : 'ignore', 'pipe', 'pipe', ...(spec.hasLauncher ? ['pipe'] : [])],
   ...(spec.uid === undefined ? {} : { uid: spec.uid }),
   ...(spec.gid === undefined ? {} : { gid: spec.gid }),
 });
@@ -256,11 +256,16 @@ child.on('error', (error) => {
   end({ exitCode: error.code === 'EACCES' ? 126 : 128, reason: 'StartError', message: what });
 });
 const looking = setInterval(endAbandoned, LOOK_MS);
-child.on('spawn', () => {
+// A launcher closes this pipe when it has confined the container, or writes why it could not. The state is written only
+// then, because `exec` enters the namespaces of the process that the state names.
+const launchError = child.stdio?.[3]?.toArray().then((chunks) => Buffer.concat(chunks).toString());
+child.on('spawn', async () => {
   try {
+    const started = startTimeOf(child.pid);
+    if (await launchError) return;
     writeWhole('state.json', {
       pid: child.pid,
-      started: startTimeOf(child.pid),
+      started,
       shimPid: process.pid,
       shimStarted: startTimeOf(process.pid),
       bootId: readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim(),
@@ -284,5 +289,8 @@ child.on('exit', (code, signal) => {
   const exit = { exitCode: code ?? 128 + (number ?? 0), ...(number ? { signal: number } : {}) };
   // Children of the container may hold its output open: do not wait for them forever.
   const patience = new Promise((resolve) => setTimeout(resolve, 500));
-  void Promise.race([outputs, patience]).then(() => end(exit));
+  void Promise.race([outputs, patience]).then(async () => {
+    const message = await launchError;
+    end(message ? { exitCode: 128, reason: 'StartError', message } : exit);
+  });
 });

@@ -5,19 +5,20 @@ import { fileURLToPath } from 'node:url';
 import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { ProcessConfinement } from '#src/base/ports/runtime.ts';
 import type { HostPortRules } from '#src/drivers/dataplane/host-port-rules.ts';
 import { readJsonFile, writeJsonFileAtomic } from '../system/json-files.ts';
+import { launchOfContainer } from './container-launch.ts';
 import {
   type ContainerRecordFile,
   isProgramExecutable,
+  missingProgramMessage,
   type ProcessRuntimeFiles,
   type SandboxRecordFile,
   type ShimExitFile,
   type ShimStateFile,
 } from './files.ts';
-import { hostProcessCommand, hostProcessEnvironment, NODE_LIBRARY_PATH_ENV } from './launch.ts';
-import { setprivArguments } from './privileges.ts';
-import { resolvConfWrapperArgs } from './resolv-conf.ts';
+import { hostProcessCommand, NODE_LIBRARY_PATH_ENV } from './launch.ts';
 import { wrapCommandInPty } from './sessions.ts';
 import { createProcessTerminationFile, readProcessSandboxState } from './state.ts';
 
@@ -28,9 +29,7 @@ const NO_SHIM: ExpiringProblemKind = {
 };
 
 const SHIM = fileURLToPath(new URL('./shim.js', import.meta.url));
-const START_TIMEOUT_MS = 10_000;
-/** The name of a container's own resolv.conf in its directory. */
-export const RESOLV_CONF_FILE_NAME = 'resolv.conf';
+const START_TIMEOUT_MS = 30_000;
 
 /** Starts a container's shim, and resolves when the program runs or has run. Faults: RUNTIME_START_FAILED. */
 export async function startShim(
@@ -47,26 +46,23 @@ export async function startShim(
   if (state.state !== 'ready')
     throw new Fault('RUNTIME_START_FAILED', `sandbox ${file.sandboxId} is not running`, 'later');
   const command = hostProcessCommand(file.spec);
-  const cwd = file.spec.workingDir ?? '/';
-  const env = hostProcessEnvironment(file.spec, sandbox, {
-    namespaces,
-    messageFile: createProcessTerminationFile(files, id),
-  });
+  const [program = ''] = command;
+  createProcessTerminationFile(files, id);
+  const { wrapper, cwd, env } = launchOfContainer({ files, file, sandbox, namespaces }, program);
+  // The launcher checks the directory and the program, which may be in a volume.
+  const hasLauncher = file.confinement !== undefined;
   writeJsonFileAtomic(files.container(id, 'spec.json'), {
-    argv: [
-      ...resolvConfWrapperArgs(sandbox.spec.dns, files.container(id, RESOLV_CONF_FILE_NAME)),
-      ...setprivArguments(file.spec),
-      ...(file.spec.tty ? wrapCommandInPty(command) : command),
-    ],
+    argv: [...wrapper, ...(file.spec.tty ? wrapCommandInPty(command) : command)],
     cwd,
     env,
+    hasLauncher,
     stdin: file.spec.stdin,
     stdinOnce: file.spec.stdinOnce ?? false,
     tty: file.spec.tty,
     netnsPath: state.netnsPath,
     oomScoreAdj: file.spec.oomScoreAdj,
   });
-  if (file.spec.workingDir !== undefined && !existsSync(file.spec.workingDir)) {
+  if (!existsSync(cwd)) {
     throw new Fault(
       'RUNTIME_START_FAILED',
       `workingDir '${file.spec.workingDir}' does not exist on this host`,
@@ -74,8 +70,8 @@ export async function startShim(
     );
   }
   writeJsonFileAtomic(files.container(id, 'container.json'), { ...file, started: true });
-  if (!isProgramExecutable(command[0] ?? '', { cwd, env })) {
-    const message = `exec: "${command[0]}": executable file not found (the process runtime runs the host's files)`;
+  if (!hasLauncher && !isProgramExecutable(program, { cwd, env })) {
+    const message = missingProgramMessage(program);
     const exit: ShimExitFile = { finishedAtMs: Date.now(), exitCode: 128, reason: 'StartError', message };
     writeJsonFileAtomic(files.container(id, 'exit.json'), exit);
     throw new Fault('RUNTIME_START_FAILED', message, 'never');
@@ -114,6 +110,8 @@ export interface ProcessRuntimeOptions {
   directory: string;
   /** If true, each Pod gets a network namespace, which the data plane connects. */
   namespaces: boolean;
+  /** Set if the node has found no container engine. Absent if the user has chosen this runtime. */
+  confinement?: ProcessConfinement | undefined;
   limits: string[];
   log: Log;
   /** The path of unshare(1); by default the path used on Debian. */

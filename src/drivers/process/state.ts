@@ -1,7 +1,7 @@
 /** Derives the states of sandboxes and containers from their files and from the processes that those files name. */
 import { chmodSync, closeSync, existsSync, fstatSync, openSync, readSync, writeFileSync } from 'node:fs';
 import type { RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
-import { isDemoImage } from '../engines/demo-name.ts';
+import { isDemoImage } from '#src/base/demo-image.ts';
 import { readJsonFile, rethrowIfOutOfDescriptors, writeJsonFileAtomic } from '../system/json-files.ts';
 import { isSameProcessAlive } from '../system/process-identity.ts';
 import type {
@@ -91,12 +91,14 @@ const MESSAGE_BYTES_MAX = 4096;
 const LOG_BYTES_MAX = 2048;
 const MESSAGE = 'message';
 
+export const terminationFileOf = (files: ProcessRuntimeFiles, id: string): string => files.container(id, MESSAGE);
+
 /**
- * Creates a container's termination message file. Its path is passed in KONTIKI_TERMINATION_MESSAGE, because nothing is
- * mounted at the path in the Pod's spec.
+ * Creates a container's termination message file. Its path is passed in KONTIKI_TERMINATION_MESSAGE, because only a
+ * confined container has it at the path in the Pod's spec.
  */
 export function createProcessTerminationFile(files: ProcessRuntimeFiles, id: string): string {
-  const path = files.container(id, MESSAGE);
+  const path = terminationFileOf(files, id);
   writeFileSync(path, '');
   chmodSync(path, 0o666);
   return path;
@@ -108,7 +110,7 @@ function terminationMessageOf(
   exitCode: number,
 ): string | undefined {
   if (spec.terminationMessage === undefined) return undefined;
-  const said = part(files.container(id, MESSAGE), { bytes: MESSAGE_BYTES_MAX, fromEnd: false });
+  const said = part(terminationFileOf(files, id), { bytes: MESSAGE_BYTES_MAX, fromEnd: false });
   if (said !== '' || !spec.terminationMessage.orLogs || exitCode === 0) return said || undefined;
   // Lines of the log begin with time, stream and tag.
   const lines = part(files.container(id, 'log'), { bytes: 2 * LOG_BYTES_MAX, fromEnd: true }).split('\n');

@@ -23,7 +23,7 @@ import {
   buildDockerSandboxRequest,
   sandboxInfoFromLabels,
 } from '#src/drivers/docker/specs.ts';
-import { isDemoImage } from '#src/drivers/engines/demo-name.ts';
+import { isDemoImage } from '#src/base/demo-image.ts';
 import { containerStateFromDocker } from '#src/drivers/docker/states.ts';
 import { dockerOutputStream, parseJsonLines } from '#src/drivers/docker/streams.ts';
 import { buildPauseImage } from '#src/drivers/engines/pause-image.ts';

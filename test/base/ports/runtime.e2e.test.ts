@@ -76,6 +76,17 @@ function harness(
 const openProcess = (t: ExecutionContext): RuntimeHarness =>
   harness(t, (directory) => createProcessRuntime({ directory, namespaces: false, limits: [], log: memoryLog() }));
 
+const openConfined = (t: ExecutionContext): RuntimeHarness =>
+  harness(t, (data) =>
+    createProcessRuntime({
+      directory: join(data, 'runtime'),
+      namespaces: false,
+      confinement: 'confined',
+      limits: [],
+      log: memoryLog(),
+    }),
+  );
+
 const openDocker = (t: ExecutionContext): ReturnType<typeof harness> =>
   harness(t, (directory) =>
     createDockerRuntime({ docker: engine, node: NODE, directory, network: 'netns', log: memoryLog() }),
@@ -93,6 +104,7 @@ const openAlone = (t: ExecutionContext): RuntimeHarness => {
 };
 
 runtimeContract(onLinux, 'process', openProcess);
+runtimeContract(onOwnNetns, 'confined process', openConfined);
 runtimeContract(onDocker, 'docker', openDocker);
 runtimeContract(asRoot, 'docker, a Pod that is one container', openAlone);
 confinementContract(onLinux, 'process', openProcess);

@@ -47,3 +47,16 @@ test('a PersistentVolume gets a warning if no kubelet mounts its kind', async (t
   t.regex((await warningsOf(VOLUMES, { ...usual, ...ISCSI })).join(), /will never start$/);
   t.deepEqual(await warningsOf(VOLUMES, { ...usual, ...NFS }), []);
 });
+
+for (const [runtime, container, warning] of [
+  ['1+confined', { image: 'nginx' }, /^the image nginx cannot start, because no node has a container engine/],
+  ['1+confined', { image: 'busybox', args: ['sh'] }, /^$/],
+  ['1+landlock', { image: 'busybox', args: ['sh'] }, /^node a has no container engine.*change their permissions/],
+  ['1+unconfined', { image: 'kontiki/demo', command: ['rm'] }, /^node a has no container engine.*change and delete/],
+  ['1+unconfined', { image: 'kontiki/demo' }, /^$/],
+  ['1', { image: 'busybox', args: ['sh'] }, /^$/],
+] as const)
+  test(`on kontiki-process://${runtime}, the warning for ${JSON.stringify(container)} is ${warning}`, async (t) => {
+    const spec = podWith({ containers: [{ name: 'c', ...container }] });
+    t.regex((await warningsOf(PODS, spec, `kontiki-process://${runtime}`)).join(), warning);
+  });

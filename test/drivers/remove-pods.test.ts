@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { SandboxSpec } from '#src/base/ports/runtime.ts';
-import { removeAllPods } from '#src/cli/local/remove-pods.ts';
+import { removeAllPods } from '#src/drivers/engines/remove-pods.ts';
 import { createSimRuntime } from '#src/sim/runtime.ts';
 import { createSimRuntimeHost } from '#src/sim/runtime-host.ts';
 import { createSimVolumes } from '#src/sim/volumes.ts';

@@ -2,7 +2,7 @@
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
+import type { ContainerEngine } from './pod-files.ts';
 
 const POLL_MS = 100;
 /** How long the runtime may keep listing containers or sandboxes after the first removal pass. */
