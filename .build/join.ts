@@ -14,6 +14,7 @@ import {
   hashProgramSources,
   PROGRAM_ROOT,
 } from '../src/cli/bundles.ts';
+import { showingProgress } from '../src/cli/still-working.ts';
 
 /** The number of source versions whose bundles (15 MB each) are retained. */
 const KEPT = 6;
@@ -75,4 +76,5 @@ async function compileAhead(file: string): Promise<void> {
 /** Returns the modification time of a path, or 0 if another process has removed it meanwhile. */
 const madeMs = (path: string): number => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 
-if (currentBundleFolder() === undefined && existsSync(join(PROGRAM_ROOT, 'node_modules/esbuild'))) await keepJoined();
+if (currentBundleFolder() === undefined && existsSync(join(PROGRAM_ROOT, 'node_modules/esbuild')))
+  await showingProgress('bundling the program, once after each change', keepJoined());

@@ -10,6 +10,8 @@ export function parseIpv4AddressRange(text: string): Ipv4AddressRange {
   return range;
 }
 
+export const isLoopbackRange = (range: string): boolean => range.startsWith('127.');
+
 /** The prefix length of the range that each node gets for its Pods. */
 export const NODE_POD_PREFIX_BITS = 24;
 

@@ -107,7 +107,7 @@ export function createClusterImageDistributor(options: {
 
   function requireInstaller(): ImageInstaller {
     if (installer !== undefined) return installer;
-    const why = `the runtime of ${peers.self} has no images; run the node with docker or containerd`;
+    const why = `the runtime of ${peers.self} has no images; run the node with docker or containerd ('kontiki doctor' says how)`;
     throw new Fault('RUNTIME_UNSUPPORTED', why, 'never');
   }
 

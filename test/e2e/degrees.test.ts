@@ -67,7 +67,7 @@ async function core(t: ExecutionContext, degree: Degree): Promise<void> {
     t.is(up.code, 0, up.stdout + up.stderr);
     const selfTests = [...up.stdout.matchAll(/^ +(\S) self-test +(.*)$/gm)].map(([, mark, text]) => `${mark} ${text}`);
     t.regex(selfTests.join('\n'), degree.selfTests);
-    const isToldToMove = /! limited +Pods reach no Service.*\n.*up --fresh'/.test(up.stdout);
+    const isToldToMove = /! limited +Pods reach no Service.*\n.*up --nodes-in container/.test(up.stdout);
     t.is(isToldToMove, degree.lab.runtime === 'docker', up.stdout);
     t.is((await lab.kubectl('apply', '-f', 'cluster-config/examples/hello.yaml')).code, 0);
     const rolled = await lab.kubectl('rollout', 'status', 'deploy/hello', '--timeout=300s');

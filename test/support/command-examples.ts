@@ -15,9 +15,10 @@ export const COMMAND_EXAMPLES: Record<string, Example> = {
       'Without `--detach` it runs until Ctrl-C. `--host` makes this machine the first of [several](../operations.md#several-machines); from then on, `up` starts that node.',
     text: `
 $ kontiki up --detach
-  ✔ preflight   node 26.15.1 · docker 20.10.24+dfsg1 · disk sync p99 0.4 ms
+  ✔ preflight   node 26.15.1 · disk sync p99 0.4 ms
   ✔ 3 nodes     n1 n2 n3 (pids 20062 20908 20911) · leader n1, term 2   2.1 s
   ✔ api         https://127.0.0.1:6443 (any node) · :6444 n1 :6445 n2 :6446 n3
+  ✔ runtime     docker 20.10.24+dfsg1
     kubeconfig  export KUBECONFIG=/home/you/kontiki/.kontiki/kubeconfig
     …`,
   },
@@ -138,7 +139,7 @@ n2     3                 1 to 3`,
       'Use `kontiki join - < FILE` to hide the token from other users of the machine. `--anew` moves the old membership data to `before-join-TIME`, and moves it back if the join fails.',
     text: `
 $ kontiki join kontiki1.f43b2bc5d4c4….93ee7edf16ac…@192.0.2.1:6443
-  ✔ preflight   node 26.15.1 · docker 28.5.1 · disk sync p99 2.4 ms   0.2 s
+  ✔ preflight   node 26.15.1 · disk sync p99 2.4 ms   0.2 s
   ✔ node        b serves the API at https://192.0.2.2:6443 (pid 15246), joined through 192.0.2.1:6443   4.1 s
   ✔ cluster     leader a; 2 voters, this node among them   4.1 s
     …`,
@@ -468,7 +469,7 @@ default/db-0: dropped 14 packets`,
 $ kontiki kill-leader
 killed n1 (pid 20062, leader of term 4) with SIGKILL
 n2 leads term 6 after … s
-'kontiki start n1' brings n1 back`,
+'kontiki start n1' brings n1 back; until then, one more loss ends the quorum`,
   },
   server: {
     about: 'For a supervisor such as [systemd](../install.md#with-systemd).',

@@ -34,7 +34,7 @@ export interface Output {
 }
 
 export interface LabOptions {
-  runtime: 'docker' | 'process';
+  runtime: 'auto' | 'docker' | 'process';
   nodes?: number;
   /** The value of the corresponding flag of `up`. By default the nodes run on the machine, whatever the user. */
   nodesIn?: 'auto' | 'machine' | 'container';
@@ -116,7 +116,7 @@ export const inherited = (): NodeJS.ProcessEnv => ({ ...process.env, NODE_EXTRA_
 
 /** Returns the option of setpriv that puts nobody into the group of Docker's socket, like a user who may use Docker. */
 function groupsFor({ runtime }: LabOptions, env: NodeJS.ProcessEnv): string {
-  const { socketPath } = runtime === 'docker' ? resolveDockerEngineAddress(env) : {};
+  const { socketPath } = runtime === 'process' ? {} : resolveDockerEngineAddress(env);
   return socketPath !== undefined && existsSync(socketPath) ? `--groups=${statSync(socketPath).gid}` : '--clear-groups';
 }
 

@@ -4,7 +4,7 @@ import { formatMebibytes } from '#src/backups/inventory.ts';
 const BAR_WIDTH = 30;
 /** How often the bar is drawn on a terminal, and how often a line is printed where there is none. */
 const REDRAW_MS = 200;
-const LINE_MS = 30_000;
+const LINE_MS = 5000;
 
 export interface ByteProgress {
   doneBytes: number;

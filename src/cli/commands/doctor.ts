@@ -5,9 +5,11 @@ import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { DoctorReport } from '#src/health/examination.ts';
 import { isFault, type Fault, errorMessageOf } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
+import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readAdminCredentials, requestWithFailover, sendRequestToNode } from '../local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
+import { hasKubectl, HOW_TO_GET_KUBECTL } from '../local/kubectl.ts';
 import {
   clusterFileLayoutOf,
   readClusterTopology,
@@ -41,6 +43,9 @@ export async function doctorCommand(args: string[]): Promise<number> {
   const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const { nodes, own } = await examined(layout);
   for (const finding of await bootFindings(layout)) (nodes[own] ??= []).push(finding);
+  // The nodes' container has no kubectl, and does not see the user's.
+  if (nodeContainerName() === undefined && !hasSupervisor(layout.directory) && !hasKubectl())
+    (nodes[own] ??= []).push({ check: 'kubectl', level: 'warning', measured: 'not found', remedy: HOW_TO_GET_KUBECTL });
   const all = Object.values(nodes).flat();
   if (flags.values['json'] === true) console.log(JSON.stringify({ nodes }, null, 2));
   else print(nodes, own, flags.values['quiet'] === true);

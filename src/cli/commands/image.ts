@@ -16,6 +16,7 @@ import {
   type LongRunningApiRequest,
   resolveUserAndNamespace,
 } from '../local/user-kubeconfig.ts';
+import { showingProgress } from '../still-working.ts';
 import {
   DATA_FLAG,
   type FlagTable,
@@ -111,7 +112,10 @@ async function push(args: string[]): Promise<number> {
   const [image = ''] = flags.positionals;
   const { send } = await connect(flags);
   const body = ReadableStream.from([new TextEncoder().encode(JSON.stringify({ image }))]);
-  const answer = await send({ method: 'POST', path: `${PATH}/push`, body, timeoutMs: LOAD_MS });
+  const answer = await showingProgress(
+    `copying ${image} to the nodes`,
+    send({ method: 'POST', path: `${PATH}/push`, body, timeoutMs: LOAD_MS }),
+  );
   return report({ images: [image], ...(answer as { deliveries: NodeImageDeliveryResult[] }) }, 'loaded', flags);
 }
 
@@ -127,7 +131,10 @@ async function load(args: string[]): Promise<number> {
   const source = file === '-' ? process.stdin : createReadStream(file);
   const body = withProgress(source, file === '-' ? 0 : statSync(file).size);
   try {
-    const answer = await send({ method: 'POST', path: pathWith({ namespace, name }), body, timeoutMs: LOAD_MS });
+    const answer = await showingProgress(
+      () => (source.readableEnded ? 'the nodes load the image' : undefined),
+      send({ method: 'POST', path: pathWith({ namespace, name }), body, timeoutMs: LOAD_MS }),
+    );
     return report(
       answer as Outcome,
       namespace === undefined ? 'loaded' : `loaded for the namespace ${namespace}`,

@@ -10,6 +10,7 @@ import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { writeClusterStoppedMarker } from '../local/down-notice.ts';
 import { abortOnInterrupt } from '../local/interruption.ts';
+import { hasKubectl, HOW_TO_GET_KUBECTL } from '../local/kubectl.ts';
 import { type ClusterFileLayout, clusterFileLayoutOf, readNodeContainerInfo } from '../local/layout.ts';
 import { withUserInvocation } from '../self.ts';
 import { type FlagTable, readFlags } from '../usage.ts';
@@ -58,6 +59,7 @@ export async function runCommandInNodeContainer(
     if (command !== 'start' && values['json'] !== true) throw new Fault('CLI_NO_ANSWER', stopped, 'later');
     console.error(withUserInvocation(`  ! ${stopped}`));
   }
+  if (command === 'doctor' && !hasKubectl()) console.error(`  ! kubectl not found; ${HOW_TO_GET_KUBECTL}`);
   const wasRunning = await ensureRunning(container);
   const staysRunning = wasRunning || command === 'start';
   try {

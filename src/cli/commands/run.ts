@@ -8,6 +8,7 @@ import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf } from '#src/base/fault.ts';
+import { HOW_TO_GET_KUBECTL } from '../local/kubectl.ts';
 import type { CommandUsageForm } from '../help.ts';
 import { launchCluster, type LaunchedCluster } from '../run/launch.cjs';
 import { processSessionIdOf } from '../run/proc-files.ts';
@@ -95,7 +96,8 @@ function waitForCommand(child: ChildProcess, cluster: LaunchedCluster): Promise<
   return new Promise((resolve) => {
     child.once('error', (error: NodeJS.ErrnoException) => {
       const isMissing = error.code === 'ENOENT';
-      const why = isMissing ? 'was not found; check its name and PATH' : `cannot be started: ${errorMessageOf(error)}`;
+      const remedy = child.spawnfile === 'kubectl' ? HOW_TO_GET_KUBECTL : 'check its name and PATH';
+      const why = isMissing ? `was not found; ${remedy}` : `cannot be started: ${errorMessageOf(error)}`;
       console.error(`kontiki run: the command '${child.spawnfile}' ${why}`);
       resolve(isMissing ? EXIT.notFound : EXIT.notExecutable);
     });

@@ -25,6 +25,7 @@ import {
   nodeHostingModeOf,
 } from '../local/cluster-shape.ts';
 import { bringUpClusterInContainer, bringUpClusterOnHost } from '../local/start-nodes.ts';
+import { resumedHostingMode } from '../local/resume.ts';
 import type { RunningCluster } from '../local/running-cluster.ts';
 import { requireClusterReplaceable, deleteLocalCluster } from '../local/replace-cluster.ts';
 
@@ -65,7 +66,7 @@ export async function upCommand(args: string[]): Promise<number> {
     throw new UsageError(`--${lone} is for a node that other machines join; add --host, the address of this machine`);
   const onReady = flags.values['json'] === true ? reserveOutputForJson(layout) : undefined;
   const isFresh = flags.values['fresh'] === true;
-  const existing = isFresh ? undefined : nodeHostingModeOf(layout);
+  const existing = isFresh ? undefined : await resumedHostingMode(layout, { flags, defaults, wanted });
   if (existing !== undefined && wanted !== 'auto' && wanted !== existing)
     throw flagConflictError(layout, [`--nodes-in ${wanted} (it uses ${existing})`]);
   // Choose where the nodes run (on the host or in a container) before --fresh deletes anything, because this step may

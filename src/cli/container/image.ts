@@ -13,6 +13,7 @@ import { type TarEntry, streamTarArchive } from '#src/drivers/engines/tar.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { FIXED_NODE_VERSION, lacksSecurityFixes } from '#src/host/node-fixes.ts';
 import { currentBundleFolder, fileFingerprint, PROGRAM_ROOT } from '../bundles.ts';
+import { showingProgress } from '../still-working.ts';
 import type { InspectedContainerEngine } from './engine.ts';
 import { copyFilesToContainer, execAndCaptureOutput, proxyEnvironment } from './exec.ts';
 import {
@@ -59,10 +60,14 @@ export function nodeContainerImage(engine: InspectedContainerEngine): NodeContai
       if (await has(name)) return;
       const hasBase = await has(base.image);
       say(`making ${name} from ${hasBase ? 'this program' : base.doing}`);
-      const [built] = await Promise.all([generatedFileTarEntries(), hasBase ? undefined : base.make()]);
-      await derive(engine, { from: base.image, image: name }, (id) =>
+      const [built] = await showingProgress(
+        'preparing the files of the image',
+        Promise.all([generatedFileTarEntries(), hasBase ? undefined : base.make()]),
+      );
+      const derived = derive(engine, { from: base.image, image: name }, (id) =>
         copyFilesToContainer(engine, id, [...entries, ...built]),
       );
+      await showingProgress('the engine stores the image', derived);
       await removeOutdated(engine, [name, base.image]);
     },
   };

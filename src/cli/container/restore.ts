@@ -1,11 +1,15 @@
 /** Starts a restored cluster as a local one whose nodes run in a container, for `restore --cluster --nodes-in container`. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, posix, relative } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { join, posix } from 'node:path';
+import { createBackupDecryptor } from '#src/backups/format/encrypted-values.ts';
+import { assert, Fault } from '#src/base/fault.ts';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import type { TarEntry } from '#src/drivers/engines/tar.ts';
+import { tarEntriesOfTree } from '#src/drivers/engines/tar.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { applyWithoutConsensus } from '#src/node/recovery/rebuild.ts';
+import { planRoutedAddresses } from '#src/node/recovery/routed-addresses.ts';
 import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
 import { portsOfStoppedNodes, requireClusterPortsFree } from '../local/start-checks.ts';
 import { type RestoredState, writeRestoredNodeData } from '../machine/restored-node.ts';
@@ -38,23 +42,24 @@ export async function copyRestoredNodeInto(
   { engine, name, directory }: NodeContainer,
   { shape, state }: { shape: ClusterTopology; state: RestoredState },
 ): Promise<void> {
+  routeAddresses(state);
   const folder = mkdtempSync(join(tmpdir(), 'kontiki-restore-'));
   try {
     await writeRestoredNodeData(createDisk(folder), state);
     const inside = (path: string): string => posix.join(directory, path).slice(1);
-    const entries = readdirSync(folder, { recursive: true, withFileTypes: true }).map((entry): TarEntry => {
-      const source = join(entry.parentPath, entry.name);
-      const path = inside(posix.join(state.node.name, relative(folder, source)));
-      return entry.isDirectory()
-        ? { path, type: 'directory', mode: 0o700 }
-        : { path, type: 'copy', source, mode: 0o600 };
-    });
     await copyFilesToContainer(engine, name, [
-      { path: inside(state.node.name), type: 'directory', mode: 0o700 },
-      ...entries,
+      ...tarEntriesOfTree(folder, inside(state.node.name)),
       { path: inside('cluster.json'), type: 'file', content: Buffer.from(JSON.stringify(shape)), mode: 0o600 },
     ]);
   } finally {
     rmSync(folder, { recursive: true });
   }
+}
+
+function routeAddresses({ store, header, clusterKey }: RestoredState): void {
+  const operations = planRoutedAddresses(store, createBackupDecryptor(store, createCrypto(), clusterKey));
+  if (operations.length === 0) return;
+  const before = store.revision;
+  applyWithoutConsensus(store, header.term + 1, operations, 'addresses');
+  assert(store.revision > before, `the store has refused the ${operations.length} changes of addresses`);
 }

@@ -187,7 +187,10 @@ async function undoStart(container: NodeContainer, isNew: boolean): Promise<void
   }
   if (!isNew) return;
   await removeContainerAndVolume(container);
-  for (const file of [container.layout.kubeconfig, container.layout.containerFile]) rmSync(file, { force: true });
+  const { kubeconfig, containerFile, shapeFile } = container.layout;
+  // After a failed move, the cluster on the machine still needs its kubeconfig.
+  if (!pathExistsOrThrow(shapeFile)) rmSync(kubeconfig, { force: true });
+  rmSync(containerFile, { force: true });
 }
 
 /**

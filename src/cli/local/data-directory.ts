@@ -133,19 +133,19 @@ export function copyDurably(path: string, copy: string): void {
     throw new Fault('CLI_CANNOT_WRITE', `${message}. Nothing was changed`, 'never', error);
   }
   renameSync(aside, copy);
-  syncOne(dirname(copy));
+  syncPath(dirname(copy));
 }
 
 function syncTree(directory: string): void {
   for (const entry of readdirSync(directory, { withFileTypes: true })) {
     const path = join(directory, entry.name);
     if (entry.isDirectory()) syncTree(path);
-    else if (entry.isFile()) syncOne(path);
+    else if (entry.isFile()) syncPath(path);
   }
-  syncOne(directory);
+  syncPath(directory);
 }
 
-function syncOne(path: string): void {
+export function syncPath(path: string): void {
   const handle = openSync(path, 'r');
   try {
     fsyncSync(handle);

@@ -6,6 +6,7 @@ import { formatNodeProblem } from '#src/base/problems.ts';
 import { isLeaderOrAlarmProblem, type HealthReport } from '#src/health/health.ts';
 import type { SelfTest } from '#src/health/self-tests.ts';
 import { withUserInvocation } from '../self.ts';
+import { showingProgress } from '../still-working.ts';
 
 /**
  * How long to wait for the self-tests. It exceeds the 8 s after which a failing test is reported as a problem. A limit
@@ -41,6 +42,11 @@ export async function printHealth(
   ask: () => Promise<NamedHealthReport[]>,
   line: (...line: Line) => void,
 ): Promise<void> {
+  const nodes = await showingProgress('waiting for the self-tests', settledHealth(ask));
+  for (const one of formatNodeHealthLines(nodes)) line(...one);
+}
+
+async function settledHealth(ask: () => Promise<NamedHealthReport[]>): Promise<NamedHealthReport[]> {
   const beganMs = performance.now();
   let nodes = await ask();
   const limitMs = (): number => (nodes.every(reachesServices) ? LATER_TESTS_MS : SETTLE_MS);
@@ -48,7 +54,7 @@ export async function printHealth(
     await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
     nodes = await ask();
   }
-  for (const one of formatNodeHealthLines(nodes)) line(...one);
+  return nodes;
 }
 
 export function formatNodeHealthLines(nodes: readonly NamedHealthReport[]): Line[] {

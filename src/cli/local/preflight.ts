@@ -18,7 +18,8 @@ export interface DetectedContainerEngine {
   forbidden: boolean;
 }
 
-const ENGINE_TIMEOUT_MS = 3000;
+/** Only a busy engine is waited for: without one, the connection fails at once. */
+const ENGINE_TIMEOUT_MS = 10_000;
 
 /** Queries the version of the engine that the `docker` command would use. */
 export async function detectContainerEngine(): Promise<DetectedContainerEngine> {

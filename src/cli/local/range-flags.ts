@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { addressRangesOverlap, splitCidr } from '#src/base/cidr.ts';
-import { nodePodRangeCount, parseIpv4AddressRange } from '#src/cluster/address-ranges.ts';
+import { isLoopbackRange, nodePodRangeCount, parseIpv4AddressRange } from '#src/cluster/address-ranges.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { addressRangeMistake } from '#src/node/settings/range-conflicts.ts';
 import { type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
@@ -45,7 +45,7 @@ export function addressRangeSettings(
 export function requireUsableAddressRanges(ranges: GivenAddressRanges, { isRouted }: { isRouted: boolean }): void {
   for (const name of NAMES) {
     const range = ranges[name];
-    if (range === undefined || range.startsWith('127.') !== isRouted) continue;
+    if (range === undefined || isLoopbackRange(range) !== isRouted) continue;
     const need = isRouted
       ? 'Pods have their own network here, so it must be outside 127.0.0.0/8'
       : 'without root and the network tools it must be within 127.0.0.0/8, such as 127.64.0.0/16';

@@ -1,5 +1,6 @@
 /** Checks what a local cluster needs before its nodes start: a container engine that responds, and free ports. */
 import { Fault } from '#src/base/fault.ts';
+import { howToGetDocker } from '#src/host/docker-advice.ts';
 import { runningNodePid } from './processes.ts';
 import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 import {
@@ -20,9 +21,7 @@ export async function requireSuitableContainerEngine(
 ): Promise<DetectedContainerEngine> {
   const engine = await detectContainerEngine();
   if (shape.runtime === 'docker' && engine.version === undefined) {
-    const why = engine.forbidden
-      ? 'this user cannot open its socket; add the user to the group docker'
-      : 'no engine answers; start dockerd';
+    const why = `${engine.forbidden ? 'this user cannot open its socket' : 'no engine answers'}; ${howToGetDocker({ isForbidden: engine.forbidden })}`;
     const instead = isNew ? ', or leave --runtime out to use plain processes' : '';
     throw new Fault('CLI_NO_ENGINE', `--runtime docker: ${why}${instead} (${engine.text})`, 'never');
   }
@@ -33,18 +32,11 @@ export async function checkContainerEngineAndDisk(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
   isNew: boolean,
-): Promise<void> {
+): Promise<DetectedContainerEngine> {
   const engine = await requireSuitableContainerEngine(shape, isNew);
-  const runtime =
-    shape.runtime === 'containerd'
-      ? 'containerd'
-      : shape.runtime === 'process' || engine.version === undefined
-        ? `${shape.runtime === 'process' ? 'processes' : engine.text}, using the process runtime`
-        : engine.text;
-  if (engine.forbidden && shape.runtime === 'auto')
-    printStatusLine('!', 'docker', 'this user cannot open its socket (add the user to the group docker to use it)');
   const sync = describeDiskSync(layout.directory, { isNew });
-  printStatusLine('✔', 'preflight', `node ${process.versions.node} · ${runtime} · ${sync}`);
+  printStatusLine('✔', 'preflight', `node ${process.versions.node} · ${sync}`);
+  return engine;
 }
 
 export function portsOfStoppedNodes(

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import { CHECKOUT_COMMAND_FOLDER, KONTIKI_INVOCATION, programFilePath } from '../self.ts';
 import { DATA_FLAG, quoteShellWord } from '../usage.ts';
+import { hasKubectl, HOW_TO_GET_KUBECTL } from './kubectl.ts';
 import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 import { isPortListening } from './preflight.ts';
 
@@ -34,6 +35,7 @@ export function printNextSteps(layout: ClusterFileLayout, runningNodes: number):
   const path = CHECKOUT_COMMAND_FOLDER === undefined ? '' : ` PATH=${quoteShellWord(CHECKOUT_COMMAND_FOLDER)}:"$PATH"`;
   const kontiki = path === '' ? KONTIKI_INVOCATION : 'kontiki';
   printStatusLine(' ', 'kubeconfig', `export KUBECONFIG=${quoteShellWord(layout.kubeconfig)}${path}`);
+  if (!hasKubectl()) printStatusLine('!', 'kubectl', `not found; ${HOW_TO_GET_KUBECTL}`);
   printStatusLine(' ', 'try', `kubectl apply -f ${programFilePath('cluster-config/examples/hello.yaml')}`);
   const where = layout.directory === resolve(DATA_FLAG.default) ? '' : ` --data ${quoteShellWord(layout.directory)}`;
   printStatusLine(' ', '', `${kontiki} status${where}        leader, nodes and problems`);

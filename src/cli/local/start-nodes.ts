@@ -1,8 +1,8 @@
 /** Starts the nodes of a local cluster, on the machine or in a container, and prints the outcome. */
-import { readFileSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeTimingSettings } from '#src/node/settings/config.ts';
-import { isNonEmptyFile, createGitIgnoredDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { isNonEmptyFile, createGitIgnoredDirectory } from '#src/host/cluster-files.ts';
 import { addressRangeSettingsOnHost } from './range-flags.ts';
 import { nodeHasData, configureEmptyNodeToJoin, readLeaderTimings } from './rejoin.ts';
 import { NODE_STOP_GRACE_MS, stopAllNodes } from '../commands/down.ts';
@@ -14,10 +14,13 @@ import {
   startFirstNode,
   writeMissingSettings,
 } from './first-start.ts';
-import type { ParsedFlags } from '../usage.ts';
+import { dataFlagSuffix, type ParsedFlags } from '../usage.ts';
 import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
-import { programFilePath, withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '../self.ts';
+import { showingProgress } from '../still-working.ts';
 import { fetchClusterStatus, removedNodeMessage, type ClusterStatus } from '../commands/status.ts';
+import { printRuntimes } from './runtime-lines.ts';
+import { keptRuntimeKind } from '#src/drivers/runtime.ts';
 import { printHealth } from './health-lines.ts';
 import { abortOnInterrupt, runUnlessInterrupted } from './interruption.ts';
 import { printIngressPorts, printNextSteps, printStatusLine, findOccupiedIngressPorts } from './start-lines.ts';
@@ -25,7 +28,7 @@ import { findNetworkTools } from '#src/drivers/dataplane/routed.ts';
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 import type { RunningCluster } from './running-cluster.ts';
 import type { LocalClusterDefaults } from './up-flags.ts';
-import { clusterFilesIn, resolveClusterTopology, writeClusterTopology } from './cluster-shape.ts';
+import { clusterFilesIn, nodeHostingModeOf, resolveClusterTopology, writeClusterTopology } from './cluster-shape.ts';
 import { checkContainerEngineAndDisk, portsOfStoppedNodes, requireClusterPortsFree } from './start-checks.ts';
 
 /** A stopped node's helper processes may still write to its directory for a moment. */
@@ -45,8 +48,11 @@ export async function bringUpClusterInContainer(
   const settled = resolveClusterTopology(layout, flags, defaults);
   const { shape } = settled;
   let taken: number[] = [];
-  const { startClusterInContainer } = await import('../container/up.ts');
-  const started = await startClusterInContainer({
+  const start =
+    nodeHostingModeOf(layout) === 'machine'
+      ? (await import('../container/move-in.ts')).moveClusterIntoContainer
+      : (await import('../container/up.ts')).startClusterInContainer;
+  const started = await start({
     layout,
     shape,
     flags,
@@ -69,7 +75,7 @@ export async function bringUpClusterOnHost(
   const { shape, isNew } = resolveClusterTopology(layout, flags, defaults);
   const first = { nodes: shape.nodes.length, data: layout.data(shape.nodes[0]?.name ?? '') };
   const common = { ...defaults.common, ...(await addressRangeSettingsOnHost(flags, first)) };
-  await checkContainerEngineAndDisk(layout, shape, isNew);
+  const engine = await checkContainerEngineAndDisk(layout, shape, isNew);
   await requireClusterPortsFree(portsOfStoppedNodes(layout, shape), { shape, isNew });
   await createGitIgnoredDirectory(layout.directory);
   const started = performance.now();
@@ -79,7 +85,10 @@ export async function bringUpClusterOnHost(
   const taken = before.length === 0 ? await findOccupiedIngressPorts(shape) : [];
   let outcome: Started;
   try {
-    outcome = await runUnlessInterrupted(signal, () => startAll(layout, shape, { isNew, common, signal }));
+    outcome = await showingProgress(
+      'starting the nodes',
+      runUnlessInterrupted(signal, () => startAll(layout, shape, { isNew, common, signal })),
+    );
   } catch (error) {
     // Stop only the nodes that this command started. Nodes that were already running, and existing containers, keep
     // running.
@@ -96,6 +105,8 @@ export async function bringUpClusterOnHost(
     outcome,
     performance.now() - started,
   );
+  const nodes = shape.nodes.map(({ name }) => ({ name, data: layout.data(name) }));
+  printRuntimes({ directory: layout.directory, nodes, setting: shape.runtime }, engine);
   await printLimits(layout, shape);
   // When the nodes run in a container, the outer command prints the ports and next steps instead.
   if (nodeContainerName() === undefined) {
@@ -178,9 +189,9 @@ async function printSummary(
     "this machine only, including Ingresses; use '--host ADDRESS' to serve other machines",
   );
   printStatusLine(
-    '✔',
-    'lost node',
-    `not ready after ${seconds(times.nodeGraceMs)} s, and its Pods move ${seconds(times.podEvictionMs)} s later (Kubernetes: 40 s and 300 s)`,
+    ' ',
+    'failover',
+    `a node that stops answering is not ready after ${seconds(times.nodeGraceMs)} s, and its Pods move ${seconds(times.podEvictionMs)} s later (Kubernetes: 40 s and 300 s)`,
   );
 }
 
@@ -192,11 +203,11 @@ async function printLimits(layout: ClusterFileLayout, shape: ClusterTopology): P
     if (missing !== undefined) printStatusLine('!', 'volumes', `only local volumes work: ${missing}`);
     return;
   }
-  const chosen = join(layout.data(shape.nodes[0]?.name ?? ''), 'runtime/chosen');
-  const usesDocker = pathExistsOrThrow(chosen) && readFileSync(chosen, 'utf8').trim() === 'docker';
+  const usesDocker = keptRuntimeKind(layout.data(shape.nodes[0]?.name ?? '')) === 'docker';
   if (!usesDocker || (process.getuid?.() === 0 && findNetworkTools().tools !== undefined)) return;
   const limit = 'Pods reach no Service, DNS or API, since the nodes run on this machine without root or network tools';
   printStatusLine('!', 'limited', limit);
-  const move = `'kontiki up --fresh' deletes this cluster and creates a complete one in a container; to keep its objects, see 'Moving to a container' in ${programFilePath('docs/local-cluster.md')}`;
+  const data = dataFlagSuffix(layout.directory);
+  const move = `'kontiki down${data}' and 'kontiki up --nodes-in container${data}' move it into a container, where they do`;
   printStatusLine(' ', '', withUserInvocation(move));
 }

@@ -5,6 +5,7 @@
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
+import { WITHOUT_ENGINE } from '#src/base/process-runtime.ts';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { checkReachableFromCluster } from '#src/cluster/join.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -58,8 +59,10 @@ export async function runHostPreflightChecks(
     settings === undefined
       ? [...ofHost.map(asWarning), ...(await diagnoseChangedHostAddress(data, file))]
       : [...ofHost, ...(await portFindings(settings))];
+  // Once the node has chosen its runtime, the start says what a missing engine means.
   for (const finding of findings)
-    if (finding.level === 'warning') for (const line of formatDiagnosticLines(finding, NAME_WIDTH)) console.log(line);
+    if (finding.level === 'warning' && finding.effect !== WITHOUT_ENGINE)
+      for (const line of formatDiagnosticLines(finding, NAME_WIDTH)) console.log(line);
   if (!hasDiagnosticErrors(findings)) return;
   const errors = findings.filter(({ level }) => level === 'error');
   const lines = errors.map(({ measured, effect, remedy }) => [measured, effect, remedy].filter(Boolean).join('; '));

@@ -26,7 +26,7 @@ export interface RestoredNode {
 
 export interface RestoredState {
   store: KeyValueStore;
-  header: BackupHeader;
+  header: Pick<BackupHeader, 'term'>;
   clusterKey: string;
   /** The last revision in the backup. */
   knownRevision: number;

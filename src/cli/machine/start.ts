@@ -13,6 +13,7 @@ import { NODE_READY_DEADLINE_MS } from '../local/first-start.ts';
 import { printHealth } from '../local/health-lines.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { detectContainerEngine, describeDiskSync } from '../local/preflight.ts';
+import { printRuntimes } from '../local/runtime-lines.ts';
 import { waitFor } from '../local/processes.ts';
 import { KONTIKI_INVOCATION, withUserInvocation } from '../self.ts';
 import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
@@ -70,9 +71,8 @@ export async function checkHostBeforeStart(
   { first, file }: { first?: NodeSettingsFile; file?: string | undefined },
   line: Line,
 ): Promise<void> {
-  const { text: engine } = await detectContainerEngine();
   const sync = describeDiskSync(directory, { isNew: first !== undefined });
-  line('✔', 'preflight', `node ${process.versions.node} · ${engine} · ${sync}`);
+  line('✔', 'preflight', `node ${process.versions.node} · ${sync}`);
   const { runHostPreflightChecks } = await import('./preflight.ts');
   await runHostPreflightChecks(directory, file, first);
 }
@@ -101,6 +101,12 @@ export async function startNodeAndWait(
     await printSupervisor(supervisor, why, line);
     await printHealth(async () => [await untilReady(supervisor)], line);
   }
+  const nodes = [{ name: '', data: directory }];
+  printRuntimes(
+    { directory, nodes, setting: readNodeSettingsFile(settings).runtime },
+    await detectContainerEngine(),
+    line,
+  );
   if (isAgent) return undefined;
   const { kubeconfig } = clusterFileLayoutOf(directory);
   const usage =

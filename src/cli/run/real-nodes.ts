@@ -9,6 +9,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { readAdminCredentials } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology, readLocalTopology } from '../local/layout.ts';
+import { withoutProgress } from '../still-working.ts';
 import type { TestClusterOptions } from './options.ts';
 import { connectToTestCluster, type StartedTestCluster } from './started-cluster.ts';
 
@@ -78,7 +79,10 @@ function kontiki(args: string[], signal?: AbortSignal): Promise<void> {
     const child = execFile(process.execPath, [MAIN, ...args], (error, _stdout, stderr) => {
       signal?.removeEventListener('abort', interrupt);
       if (error === null) resolve();
-      else reject(new Fault('TEST_CLUSTER_NODES', stderr.trim() || errorMessageOf(error), 'later', error));
+      else
+        reject(
+          new Fault('TEST_CLUSTER_NODES', withoutProgress(stderr).trim() || errorMessageOf(error), 'later', error),
+        );
     });
     signal?.addEventListener('abort', interrupt);
   });

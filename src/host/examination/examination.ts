@@ -10,7 +10,7 @@ import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts'
 import type { NodeConfig } from '#src/node/settings/config.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { diagnoseDiskSpace, diagnoseDiskSync, measureSyncTimesMs, readDiskCapacity, SLOW_DISK_ADVICE } from './disk.ts';
-import { diagnoseDockerEngine } from './engine.ts';
+import { diagnoseDockerEngine, diagnoseNodeRuntime } from './engine.ts';
 import {
   diagnoseCgroupControllers,
   diagnoseInotifyLimits,
@@ -33,6 +33,8 @@ export interface HostDiagnosisTarget {
   config: { runtime: NodeConfig['runtime']; tunnel: string; electionMs: number };
   /** The reason why Pods have no network of their own on this machine; empty if they have one. */
   limited: string;
+  /** True if the node of this directory examines its own machine. */
+  isRunning?: boolean;
 }
 
 export const hostDiagnosisConfigOf = ({ runtime, network, times }: NodeConfig): HostDiagnosisTarget['config'] => ({
@@ -54,7 +56,9 @@ export async function diagnoseHost(
       SLOW_DISK_ADVICE,
     ),
     runCheck('disk-space', async () => diagnoseDiskSpace(await readDiskCapacity(data), data)),
-    runCheck('container-engine', () => diagnoseDockerEngine(config.runtime)),
+    runCheck('container-engine', () =>
+      of.isRunning ? diagnoseNodeRuntime(config.runtime, data) : diagnoseDockerEngine(config.runtime),
+    ),
     runCheck('replicated-volumes', () => diagnoseReplicatedVolumeSupport(missingHere(), process.getuid?.() === 0)),
     runCheck('pod-network', () => diagnosePodNetwork(limited, config.tunnel)),
     ...(process.platform === 'linux' ? kernelParts() : []),
@@ -72,7 +76,7 @@ export function createHostDiagnoser(
   let last: { atMs: number; findings: Promise<DiagnosticFinding[]> } | undefined;
   return (neighbours) => {
     if (last === undefined || performance.now() - last.atMs > FRESH_MS)
-      last = { atMs: performance.now(), findings: diagnoseHost(of, neighbours) };
+      last = { atMs: performance.now(), findings: diagnoseHost({ ...of, isRunning: true }, neighbours) };
     return last.findings;
   };
 }

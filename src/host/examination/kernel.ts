@@ -106,13 +106,13 @@ export function diagnoseCgroupControllers(controllers: string | undefined, old: 
 }
 
 /**
- * Checks support for replicated volumes. `missing` names the prerequisite that this machine lacks. A node without root
- * gets no warning, since many features are unavailable to it anyway.
+ * Checks support for replicated volumes. `missing` names the prerequisite that this machine lacks. Without root there
+ * is nothing to examine.
  */
 export function diagnoseReplicatedVolumeSupport(missing: string | undefined, isRoot: boolean): DiagnosticFinding {
   const check = 'replicated-volumes';
   if (missing === undefined) return { check, level: 'ok', measured: 'this machine can host them' };
-  if (!isRoot) return { check, level: 'ok', measured: missing };
+  if (!isRoot) return { check, level: 'unknown', measured: `not available: ${missing}` };
   const effect = 'this node gets no copies of them, and no Pods that use them';
   return { check, level: 'warning', measured: missing, effect };
 }

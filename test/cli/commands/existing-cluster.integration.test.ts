@@ -95,12 +95,6 @@ for (const [what, runtime, message] of [
     t.true(existsSync(file));
   });
 
-test('`kontiki up` without an engine names the address that did not respond, and falls back to the process runtime', async (t) => {
-  const { kontiki, engine } = await clusterOf(t, 'machine');
-  const { text } = await kontiki('up');
-  t.true(text.includes(`no container engine at ${engine} (DOCKER_HOST), using the process runtime`), text);
-});
-
 test('`kontiki up` for a containerized cluster whose engine is down does not suggest another runtime', async (t) => {
   const { kontiki } = await clusterOf(t, 'container');
   t.regex((await kontiki('up')).text, /no Docker engine answers at .*; start it, or set DOCKER_HOST to its address \(/);

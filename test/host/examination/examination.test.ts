@@ -71,7 +71,7 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
     'warning',
     /fuse.*no copies/,
   ],
-  ['… and without root', diagnoseReplicatedVolumeSupport('they need root', false), 'ok', /root/],
+  ['… and without root', diagnoseReplicatedVolumeSupport('they need root', false), 'unknown', /not available.*root/],
   ['a network for Pods', diagnosePodNetwork('', 'auto', found), 'ok', /nftables/],
   ['no root', diagnosePodNetwork('not root', 'auto', found), 'warning', /not root.*NetworkPolicies/],
   ['no conntrack', diagnosePodNetwork('', 'auto', () => undefined), 'warning', /apt install conntrack/],
@@ -148,7 +148,7 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
     'no engine',
     evaluateDockerEngineInfo('auto', new Error('ENOENT')),
     'warning',
-    /plain processes.*apt install docker\.io/,
+    /no image works.*(apt install docker\.io|systemctl start docker)/,
   ],
   [
     'an engine that was asked for',
