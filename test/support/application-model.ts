@@ -55,6 +55,8 @@ export interface ModelStore {
   stderr?: (sinceMs: number) => string;
   /** Replaces a command's result. */
   answer?: (command: string, at: { faults: number; n: number; client: number }) => ClientCommandResult | undefined;
+  /** What the machine lacks, if a command finds no program. */
+  lack?: string;
   instrumentFailure?: (at: { faults: number; sinceMs: number }) => string | undefined;
 }
 
@@ -143,6 +145,7 @@ function modelTestbed(store: ModelStore, clock: ReturnType<typeof byHand>['clock
           label: `db-0 | [${pid}] <recovering>`,
         })),
       ),
+    explainMissingProgram: () => store.lack,
     instrumentFailure: () =>
       Promise.resolve(store.instrumentFailure?.({ faults: injected.length, sinceMs: sinceMs() })),
   };

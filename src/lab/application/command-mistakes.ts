@@ -15,7 +15,7 @@ const READ_PERIOD_MS = 3000;
 const READ_ONLY_MS = 30_000;
 
 type Command = Parameters<ApplicationTestbed['run']>[0];
-type Testbed = Pick<ApplicationTestbed, 'nowMs' | 'run' | 'podsOf'>;
+type Testbed = Pick<ApplicationTestbed, 'nowMs' | 'run' | 'podsOf' | 'explainMissingProgram'>;
 
 export class CommandMistakes {
   readonly #testbed: Testbed;
@@ -38,7 +38,11 @@ export class CommandMistakes {
     const isLikeTypo = exitCode === 126 || exitCode === 127 || SHELL_COMPLAINT.test(stderr);
     const typos = (this.#failing.get(command)?.typos ?? 0) + (isLikeTypo ? 1 : 0);
     this.#failing.set(command, { typos, last: result });
-    if (typos >= MISTYPED_RUNS) throw runEndFault('experiment', `the shell cannot run '${command}': ${summary}`);
+    if (typos < MISTYPED_RUNS) return;
+    const lack =
+      exitCode === 127 || stderr.includes('not found') ? this.#testbed.explainMissingProgram?.(stderr) : undefined;
+    if (lack !== undefined) throw runEndFault('nobody', `'${command}' cannot run here: ${summary}. ${lack}`);
+    throw runEndFault('experiment', `the shell cannot run '${command}': ${summary}`);
   }
 
   /**

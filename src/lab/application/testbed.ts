@@ -42,6 +42,8 @@ export interface ApplicationPod {
 export const fullNameOfPod = ({ namespace, name }: ApplicationPod): string => `${namespace}/${name}`;
 
 export interface ApplicationTestbed {
+  /** Says what this machine lacks, if that and not the experiment is why a client's command has found no program. */
+  explainMissingProgram?(stderr: string): string | undefined;
   /** Never goes back. */
   nowMs(): number;
   sleep(ms: number): Promise<void>;

@@ -340,6 +340,12 @@ for (const [exitCode, stderr] of [
     t.true(tookMs < 3000);
   });
 
+test('a program that is missing for lack of Docker is no mistake in the experiment', async (t) => {
+  const { verdict } = await playModel({ answer: () => ({ ...refused, exitCode: 127 }), lack: 'Images need Docker' });
+  t.is(verdict.outcome, 'not-judged');
+  t.regex(verdict.reasons.join(), /'write' cannot run here.*Images need Docker/);
+});
+
 test('a write that fails while the application answers reads is a mistake after half a minute', async (t) => {
   const { verdict, tookMs } = await playModel({
     answer: (command) => (command === 'write' ? { ...refused, exitCode: 1 } : undefined),

@@ -12,8 +12,10 @@ import {
 import { RunControl, runEndFault } from '#src/lab/application/run-control.ts';
 import { APPLICATION_START_MS } from '#src/lab/application/run.ts';
 import { type ApplicationTestbed, CLIENT_POD } from '#src/lab/application/testbed.ts';
+import { explainMissingKubectl } from '../../local/kubectl.ts';
 import { injectFault } from '../../run/inject-fault.cjs';
 import { launchCluster, type LaunchedCluster } from '../../run/launch.cjs';
+import { requireEngineForImages } from '../missing-engine.ts';
 import { LabApiConnection } from '../real-controller/api-connection.ts';
 import { ClientShell, type OpenShell, shellInPod, shellOnMachine } from './client-shell.ts';
 import { ClusterNotes, testbedNowMs } from './cluster-notes.ts';
@@ -45,6 +47,8 @@ export interface ApplicationCluster {
   cluster: LaunchedCluster;
   api: LabApiConnection;
   shellIn: (podPath: string, container?: string) => OpenShell;
+  /** Set if the Pods do not have the programs of their images. It says why. */
+  withoutImages?: string | undefined;
 }
 
 /**
@@ -58,7 +62,8 @@ export async function withApplicationTestbed<T>(
   const { experiment, variant, directory, signal, launch = launchRealCluster } = setup;
   const { client } = experiment;
   const parts = await launch({ nodes: experiment.nodes, apply: variant.manifests });
-  const { cluster, api, shellIn } = parts;
+  const { cluster, api, shellIn, withoutImages } = parts;
+  if (withoutImages !== undefined) setup.onWait?.(withoutImages);
   const over = new AbortController();
   const health = new InstrumentHealth(cluster, api);
   const onMachine = shellOnMachine({ cwd: directory, env: cluster.env });
@@ -95,6 +100,7 @@ export async function withApplicationTestbed<T>(
       podsOf: (target, namespace) => listTargetPods(api, target, namespace),
       inject: (fault) => injectOutsideClient(cluster, fault),
       notes: (logsSinceMs) => notes.list(logsSinceMs),
+      explainMissingProgram: (stderr) => (client.image === undefined ? explainMissingKubectl(stderr) : withoutImages),
       instrumentFailure: () => health.failure(),
     };
     return await work(testbed, parts);
@@ -107,6 +113,7 @@ export async function withApplicationTestbed<T>(
 }
 
 async function launchRealCluster(options: { nodes: number; apply: unknown[] }): Promise<ApplicationCluster> {
+  const withoutImages = await requireEngineForImages(options.apply);
   const cluster = await launchCluster(LAUNCHER, { pods: 'real', faults: true, ...options }).catch((error: unknown) => {
     const { code = '', message } = error as NodeJS.ErrnoException;
     throw MANIFEST_CODES.includes(code) ? runEndFault('experiment', message) : error;
@@ -116,7 +123,7 @@ async function launchRealCluster(options: { nodes: number; apply: unknown[] }): 
     certificatePem: cluster.tls.cert,
     privateKeyPem: cluster.tls.key,
   });
-  return { cluster, api, shellIn: (podPath, container) => shellInPod(cluster, podPath, container) };
+  return { cluster, api, withoutImages, shellIn: (podPath, container) => shellInPod(cluster, podPath, container) };
 }
 
 async function prepareApplication(
@@ -138,6 +145,8 @@ async function prepareApplication(
       .finally(() => clearInterval(shown));
     if (result.exitCode === undefined) throw runEndFault('nobody', `'install' did not finish: ${result.summary}`);
     if (!result.isOk) {
+      const missing = explainMissingKubectl(result.stderr);
+      if (missing !== undefined) throw runEndFault('nobody', `'install' cannot run: ${missing}`);
       const output = `${result.stdout}\n${result.stderr}`.split('\n').filter((line) => line.trim() !== '');
       const lines = output.slice(-INSTALL_OUTPUT_LINES).map((line) => `\n    ${line}`);
       throw runEndFault('experiment', `'install' failed with exit code ${result.exitCode}${lines.join('')}`);

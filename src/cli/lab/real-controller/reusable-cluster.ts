@@ -9,6 +9,7 @@ import type { TestbedClock } from '#src/lab/controllers/stage.ts';
 import { readAdminCredentials } from '../../local/admin.ts';
 import { runningNodePid } from '../../local/processes.ts';
 import { LocalLabCluster } from '../local-cluster.ts';
+import { requireEngineForImages } from '../missing-engine.ts';
 import { ClusterObjectCache, CRD_KIND } from './all-objects.ts';
 import { LabApiConnection } from './api-connection.ts';
 import type { InitialClusterState } from '#src/lab/controllers/first-states.ts';
@@ -99,6 +100,12 @@ export class ReusableLabCluster {
     const { experiment, data, time, failed } = this.#setup;
     const isPretended = experiment.pods === 'pretended';
     const needsImages = !isPretended || experiment.variants.some(({ controller }) => controller.type === 'deployment');
+    const isController = ({ metadata }: KubeObject): boolean =>
+      experiment.variants.some(
+        ({ controller }) => controller.type === 'deployment' && controller.name === metadata?.name,
+      );
+    if (needsImages)
+      await requireEngineForImages(isPretended ? experiment.setup.filter(isController) : experiment.setup);
     const local = (this.#local = new LocalLabCluster(data, { settings: {}, rules: undefined }));
     await local.up({
       nodes: 1,
