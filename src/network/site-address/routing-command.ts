@@ -4,10 +4,14 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 
+/** How long a provider may take to move the address, and so the default timeout. Those of dedicated servers need up to 110 s. */
+export const PROVIDER_MOVE_MS_MAX = 150_000;
 const ATTEMPTS_MAX = 3;
-/** No further attempt begins after this long, since visitors are waiting and another server's command may not hang. */
+/** No further attempt begins after this long, since visitors are waiting and another server's command may work. */
 const ATTEMPTS_MS_MAX = 15_000;
 const RETRY_MS = 1000;
+/** The pause between attempts while a move may be under way. */
+const POLL_MS = 10_000;
 /** The pause after a server has given up. It keeps a cluster whose commands all fail within the rate limits of providers. */
 const REST_MS = 30_000;
 /**
@@ -26,6 +30,7 @@ const COMMAND_FAILS: ProblemKind = {
 interface RoutingCommandOptions {
   clock: Clock;
   log: Log;
+  timeoutMs: number;
   run: (signal: AbortSignal) => Promise<void>;
   /** Called when an attempt has ended. */
   changed: () => void;
@@ -38,6 +43,13 @@ interface Attempts {
   dueMs: number;
   failures: number;
   hasRouted: boolean;
+  /**
+   * When the first attempt began whose outcome is unknown. Killing a command does not recall its request: the provider goes on with
+   * the move, and refuses other requests meanwhile. If this server gave up then, the next one would move the address away just after
+   * it had arrived, be killed in turn, and so on for ever. So this server keeps asking until that move must have ended. Only the
+   * first such attempt counts, so that a command that always hangs still passes the address on.
+   */
+  unsettledSinceMs?: number;
 }
 
 export class RoutingCommand {
@@ -80,12 +92,16 @@ export class RoutingCommand {
   }
 
   async #attempt(attempts: Attempts): Promise<void> {
-    const { clock, log, run, changed } = this.#options;
+    const { clock, log, run, changed, timeoutMs } = this.#options;
     const { signal } = (this.#running = new AbortController());
+    const beganMs = clock.monotonicMs();
     const error = await run(signal).then(() => undefined, errorMessageOf);
+    const nowMs = clock.monotonicMs();
+    // A late failure is a timeout too: that of the command's own client, or of a gateway.
+    if (signal.aborted || nowMs - beganMs >= Math.min(timeoutMs, ATTEMPTS_MS_MAX))
+      attempts.unsettledSinceMs ??= beganMs;
     if (signal.aborted) return;
     this.#running = undefined;
-    const nowMs = clock.monotonicMs();
     if (error === undefined) {
       attempts.hasRouted = true;
       this.#gaveUpMs = undefined;
@@ -99,6 +115,7 @@ export class RoutingCommand {
     if (attempts.hasRouted) attempts.dueMs = nowMs + REPEAT_MS;
     else if (attempts.failures < ATTEMPTS_MAX && nowMs - attempts.beganMs < ATTEMPTS_MS_MAX)
       attempts.dueMs = nowMs + RETRY_MS;
+    else if (nowMs - (attempts.unsettledSinceMs ?? -Infinity) < PROVIDER_MOVE_MS_MAX) attempts.dueMs = nowMs + POLL_MS;
     else {
       attempts.dueMs = nowMs + REST_MS;
       this.#gaveUpMs = nowMs;

@@ -132,6 +132,7 @@ export class SiteAddressKeeper {
         clock,
         log,
         changed,
+        timeoutMs: command.timeoutMs,
         run: (signal) => announcer.route(command, { ip, nodeName }, signal),
       });
     if (announcer)

@@ -1,11 +1,10 @@
 /** Connects the keeper of the sites' address to a server's settings, proxy and data plane. */
 import type { Node } from '#src/api/objects/node.ts';
 import type { IngressController } from '#src/network/ingress/ingress.ts';
+import { PROVIDER_MOVE_MS_MAX } from '#src/network/site-address/routing-command.ts';
 import { SiteAddressKeeper } from '#src/network/site-address/site-address.ts';
 import type { ServerContext } from '../shared-parts.ts';
 import { siteAddressOf } from './moving-addresses.ts';
-
-const COMMAND_TIMEOUT_MS_DEFAULT = 20_000;
 
 export function createServerSiteAddress(
   { options: { config, ports }, own, cache, nodeClient, replica }: ServerContext,
@@ -13,8 +12,7 @@ export function createServerSiteAddress(
 ): SiteAddressKeeper | undefined {
   const ip = siteAddressOf(config, own.identity);
   if (ip === undefined || ingress === undefined) return undefined;
-  const { siteAddressCommand: words, siteAddressCommandTimeoutMs: timeoutMs = COMMAND_TIMEOUT_MS_DEFAULT } =
-    config.network;
+  const { siteAddressCommand: words, siteAddressCommandTimeoutMs: timeoutMs = PROVIDER_MOVE_MS_MAX } = config.network;
   return new SiteAddressKeeper({
     ip,
     command: words && { words, timeoutMs },

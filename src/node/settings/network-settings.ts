@@ -222,7 +222,7 @@ export const NETWORK_SECTION = settingSection(
     },
     siteAddressCommandTimeoutMs: {
       check: integerRangeValidator(100, 600_000),
-      defaultText: '20000',
+      defaultText: '150000',
       doc: 'the time after which that command is killed',
     },
   },

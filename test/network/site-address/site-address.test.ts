@@ -2,11 +2,14 @@
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { SiteAddressAnnouncer } from '#src/base/ports/dataplane.ts';
 import { createServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { ingressStatusAddresses } from '#src/network/ingress/announce.ts';
 import { NODE_SUBNETS_ANNOTATION, nodeAddressAnnotations, SERVER_LABEL } from '#src/network/node-facts.ts';
 import { describeSiteAddresses } from '#src/network/site-address/losses.ts';
+import { PROVIDER_MOVE_MS_MAX } from '#src/network/site-address/routing-command.ts';
 import { SiteAddressKeeper, type SiteAddressOptions } from '#src/network/site-address/site-address.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
@@ -30,7 +33,36 @@ const newMachine = (name: string) => ({
   staleCache: undefined as Node[] | undefined,
 });
 
-async function createServers({ ip = '192.0.2.100', hasCommand = true, isClosed = false } = {}) {
+/** Answers when a move has ended, refuses other requests meanwhile, and finishes a move whose caller was killed. */
+function createProvider(clock: Clock, moveMs: number) {
+  const moves: string[] = [];
+  let busyUntilMs = 0;
+  const route: SiteAddressAnnouncer['route'] = ({ timeoutMs }, { nodeName }, signal) =>
+    new Promise((resolve, reject) => {
+      if (clock.monotonicMs() < busyUntilMs) return reject(new Error('a move is under way'));
+      if (moveMs === 0 || moves.at(-1) === nodeName) return resolve();
+      moves.push(nodeName);
+      busyUntilMs = clock.monotonicMs() + moveMs;
+      const kill = (): void => reject(new Error('killed'));
+      clock.after(Math.min(moveMs, timeoutMs), moveMs < timeoutMs ? resolve : kill);
+      signal.addEventListener('abort', kill);
+    });
+  return { moves, route };
+}
+
+function withCacheOf(machine: { staleCache: Node[] | undefined }, live: SiteAddressOptions['nodes']): typeof live {
+  return {
+    start: () => live.start(),
+    stop: () => live.stop(),
+    onChange: (listener) => live.onChange(listener),
+    list: () => machine.staleCache ?? live.list(),
+  };
+}
+
+const USUAL = { ip: '192.0.2.100', hasCommand: true, isClosed: false, moveMs: 0, timeoutMs: PROVIDER_MOVE_MS_MAX };
+
+async function createServers(given: Partial<typeof USUAL> = {}) {
+  const { ip, hasCommand, isClosed, moveMs, timeoutMs } = { ...USUAL, ...given };
   const { admin, clock, log, run, world } = await apiFixture();
   const cache = createServerCache({ client: admin, clock, log, random: createSimRandom(createPrng(1)) });
   const list = async (): Promise<Node[]> => (await run(admin.list<Node>(NODES))).items;
@@ -49,18 +81,12 @@ async function createServers({ ip = '192.0.2.100', hasCommand = true, isClosed =
   }
   /** Where the last announcement has sent the address, and the servers that a firewall closes or that nothing reaches. */
   const network = { routedTo: '', moves: 0, closed: new Set(isClosed ? NAMES : []), unplugged: new Set<string>() };
+  const provider = createProvider(clock, moveMs);
   const servers = NAMES.map((name) => {
     const machine = newMachine(name);
     const use = async <T>(part: 'api' | 'proxy' | 'link' | 'command', work: () => T): Promise<Awaited<T>> => {
       if (machine.broken.has(part)) throw new Error(`the ${part} of ${name} fails`);
       return await work();
-    };
-    const live = cache.shared<Node>('nodes');
-    const nodes: SiteAddressOptions['nodes'] = {
-      start: () => live.start(),
-      stop: () => live.stop(),
-      onChange: (listener) => live.onChange(listener),
-      list: () => machine.staleCache ?? live.list(),
     };
     const client: Client = {
       ...admin,
@@ -71,11 +97,11 @@ async function createServers({ ip = '192.0.2.100', hasCommand = true, isClosed =
       ip,
       clock,
       log,
-      nodes,
+      nodes: withCacheOf(machine, cache.shared<Node>('nodes')),
       client,
       nodeName: name,
       isLeader: () => true,
-      command: hasCommand ? { words: ['/route'], timeoutMs: 1000 } : undefined,
+      command: hasCommand ? { words: ['/route'], timeoutMs } : undefined,
       askProxy: () => use('proxy', () => ({ tcp: [80, 443], udp: [], lacking: machine.lacking })),
       announcer: {
         hold: ({ isAttracting }) =>
@@ -95,9 +121,9 @@ async function createServers({ ip = '192.0.2.100', hasCommand = true, isClosed =
         },
         release: () => Promise.resolve(void (machine.hasAddress = false)),
         canRun: () => !machine.broken.has('program'),
-        route() {
+        route(...args) {
           machine.commands += 1;
-          return use('command', () => undefined);
+          return use('command', () => provider.route(...args));
         },
       },
     });
@@ -110,6 +136,7 @@ async function createServers({ ip = '192.0.2.100', hasCommand = true, isClosed =
   return {
     servers,
     network,
+    provider,
     holders,
     pass,
     list,
@@ -320,4 +347,39 @@ test('a provider that routes the address late, or a holder that nothing reaches,
   network.unplugged.add(first.name);
   await pass(120);
   t.is(network.moves, 1);
+});
+
+for (const seconds of [40, 60, 110]) {
+  for (const killer of ['nothing', 'its timeout', 'a lost quorum'])
+    test(`a provider that needs ${seconds} s moves the address once, when ${killer} kills the command`, async (t) => {
+      const { first, provider, pass, status, problems } = await createServers({
+        moveMs: seconds * 1000,
+        ...(killer === 'its timeout' && { timeoutMs: 20_000 }),
+      });
+      if (killer === 'a lost quorum') first.broken.add('api');
+      await pass(5);
+      first.broken.clear();
+      await pass(seconds + 10);
+      t.regex(await status(), new RegExp(`is on ${first.name}, and moves to . or .`));
+      t.deepEqual(provider.moves, [first.name]);
+      t.is(problems(), '');
+    });
+
+  test(`a server that is lost during a move of ${seconds} s gets one successor`, async (t) => {
+    const { first, provider, pass, status, setReady } = await createServers({ moveMs: seconds * 1000 });
+    first.keeper.stop();
+    await setReady(first.name, 'Unknown');
+    await pass(2 * seconds + 40);
+    t.is(provider.moves.length, 2);
+    t.regex(await status(), new RegExp(`is on ${provider.moves[1]},`));
+  });
+}
+
+test('a server whose killed command never takes effect passes the address on', async (t) => {
+  const { servers, pass } = await createServers({ moveMs: Infinity, timeoutMs: 20_000 });
+  const tried = (): number => servers.filter(({ commands }) => commands > 0).length;
+  await pass(140);
+  t.is(tried(), 1);
+  await pass(40);
+  t.is(tried(), 3);
 });
