@@ -187,6 +187,10 @@ async function policies(
     outside: [first],
   };
   await dataplane.applyServices([local]);
+  seen['usedByNeighbour'] = await Array.fromAsync(
+    ['198.51.100.7', '198.51.100.8'],
+    async (address) => await dataplane.siteAddress?.isUsedByNeighbour(address),
+  );
   // Enable arp_accept, so that a neighbour that never asked for the address still records the gratuitous ARP.
   await runSystemCommand(inside[0], [inside[1], 'sh', '-c', 'echo 1 > /proc/sys/net/ipv4/conf/eth0/arp_accept']);
   await dataplane.announce([BALANCER]);

@@ -332,6 +332,8 @@ export interface SiteAddressAnnouncer {
   release(): Promise<void>;
   /** Opens a TCP connection and closes it. An address that this machine has is `local`, and is not tried. */
   connect(this: void, to: { ip: string; port: number }, timeoutMs: number): Promise<'connected' | 'failed' | 'local'>;
+  /** Whether another device on the address's link answers an ARP probe for it. False if this machine cannot ask. */
+  isUsedByNeighbour(this: void, ip: string): Promise<boolean>;
   /** Whether the command's program exists, and is executable. */
   canRun(this: void, command: SiteAddressCommand): boolean;
   /** Runs the command once. It is killed with its children at its timeout, or by `signal`. Rejects unless it exits with 0. */

@@ -10,7 +10,7 @@ import type { NodeNetwork, SiteAddressAnnouncer, SiteAddressPorts } from '#src/b
 import { createProber } from '../probes/probes.ts';
 import { runSystemCommand } from '../system/commands.ts';
 import { canRunSiteAddressCommand, runSiteAddressCommand } from './address-command.ts';
-import { announceToNeighbours } from './arp.ts';
+import { announceToNeighbours, isAnsweredByNeighbour } from './arp.ts';
 import { clusterNftTableName } from './service-nftables.ts';
 
 /**
@@ -27,6 +27,7 @@ export interface AddressAnnouncer {
   ) => Promise<void>;
   /** Returns the link to which an address was added. */
   deviceOf: (ip: string) => string | undefined;
+  isUsedByNeighbour: SiteAddressAnnouncer['isUsedByNeighbour'];
 }
 
 const BALANCERS = { table: 'announced', what: 'a LoadBalancer address' };
@@ -73,6 +74,10 @@ export function createAddressAnnouncer(
 
   return {
     deviceOf: (address) => devices.get(address),
+    async isUsedByNeighbour(address) {
+      const place = await placeOf(address);
+      return typeof place === 'object' && (await isAnsweredByNeighbour(address, place.device));
+    },
     async apply(network, ips, how) {
       const wanted = new Map<string, string>();
       for (const address of ips) {
@@ -163,6 +168,7 @@ export function createSiteAddressAnnouncer(
           () => 'failed',
         );
     },
+    isUsedByNeighbour: announcer.isUsedByNeighbour,
     canRun: canRunSiteAddressCommand,
     route: runSiteAddressCommand,
   };

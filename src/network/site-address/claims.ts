@@ -11,7 +11,7 @@ export const SITE_ADDRESS_ANNOTATION = 'kontiki/site-address';
 /** The states in which a server cannot take the address, with the reason that users read. */
 export const SITE_ADDRESS_OBSTACLES = {
   unprivileged: 'it lacks root, or the commands ip and nft',
-  conflict: 'a node has that address as its own',
+  conflict: 'another device or a node has that address as its own',
   otherSubnet: 'the address is outside its subnets, and it has no network.siteAddressCommand',
   reserved: 'the address is the network or broadcast address of its subnet',
   excluded: 'it has the label node.kubernetes.io/exclude-from-external-load-balancers',

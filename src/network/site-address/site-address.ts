@@ -115,6 +115,8 @@ export class SiteAddressKeeper {
   #tenure: { epoch: number; isAnnounced: boolean } | undefined;
   /** Set by a quorum read that shows this server's claim, and used up by the next announcement. */
   #isConfirmed = false;
+  /** The last ARP probe; undefined once a server has taken the address. */
+  #neighbour: { hasAddress: boolean; askedMs: number } | undefined;
   #linkFailedMs = -Infinity;
   #phase: 'running' | 'handingOver' | 'stopped' = 'running';
   #unwatch: (() => void) | undefined;
@@ -209,8 +211,21 @@ export class SiteAddressKeeper {
     }
   }
 
+  /**
+   * Announcing a mistyped address would cut its owner off, and that may be the router. The probe ends when a server first takes the
+   * address: from then on a former holder may answer, which must not delay a failover. A provider's router may answer for any address.
+   */
+  async #probeNeighbours(): Promise<void> {
+    const { ip, announcer, command, nodes, clock } = this.#options;
+    if (announcer === undefined || command !== undefined) return;
+    if (this.#serversOf(nodes.list()).some(({ epoch }) => epoch > 0)) this.#neighbour = undefined;
+    else if (clock.monotonicMs() - (this.#neighbour?.askedMs ?? -Infinity) >= ANNOUNCE_MS)
+      this.#neighbour = { hasAddress: await announcer.isUsedByNeighbour(ip), askedMs: clock.monotonicMs() };
+  }
+
   async #reconcileClaim(): Promise<void> {
     const { client, log, nodeName, ip } = this.#options;
+    await this.#probeNeighbours();
     const nodes = await this.#readNodes();
     const own = nodes.find(({ metadata }) => metadata.name === nodeName);
     if (own === undefined || this.#phase === 'stopped') return;
@@ -304,7 +319,8 @@ export class SiteAddressKeeper {
   #obstacle(own: Node): SiteAddressObstacle | undefined {
     const { ip, announcer, command, nodes, clock } = this.#options;
     if (announcer === undefined) return 'unprivileged';
-    if (nodes.list().some((node) => isAddressOfNode(ip, node))) return 'conflict';
+    if (this.#neighbour?.hasAddress === true || nodes.list().some((node) => isAddressOfNode(ip, node)))
+      return 'conflict';
     if (command === undefined && !isInSubnetOfNode(ip, own)) return 'otherSubnet';
     if (command === undefined && isReservedInSubnetOfNode(ip, own)) return 'reserved';
     // A holder's route stands without its command, as after a failed repetition.

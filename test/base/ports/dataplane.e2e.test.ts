@@ -112,6 +112,7 @@ needs('root with ip, nft and network namespaces', canMakeNamespaces())(
         muteWithoutItsNode: 'b ::ffff:10.210.0.2',
         muteNoMore: 'b ::ffff:10.210.0.2',
       },
+      usedByNeighbour: [true, false],
       hostPorts: {
         failures: '',
         outside: 'b ::ffff:198.51.100.7',

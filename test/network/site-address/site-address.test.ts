@@ -59,10 +59,17 @@ function withCacheOf(machine: { staleCache: Node[] | undefined }, live: SiteAddr
   };
 }
 
-const USUAL = { ip: '192.0.2.100', hasCommand: true, isClosed: false, moveMs: 0, timeoutMs: PROVIDER_MOVE_MS_MAX };
+const USUAL = {
+  ip: '192.0.2.100',
+  hasCommand: true,
+  isClosed: false,
+  isUsed: false,
+  moveMs: 0,
+  timeoutMs: PROVIDER_MOVE_MS_MAX,
+};
 
 async function createServers(given: Partial<typeof USUAL> = {}) {
-  const { ip, hasCommand, isClosed, moveMs, timeoutMs } = { ...USUAL, ...given };
+  const { ip, hasCommand, isClosed, isUsed, moveMs, timeoutMs } = { ...USUAL, ...given };
   const { admin, clock, log, run, world } = await apiFixture();
   const cache = createServerCache({ client: admin, clock, log, random: createSimRandom(createPrng(1)) });
   const list = async (): Promise<Node[]> => (await run(admin.list<Node>(NODES))).items;
@@ -80,7 +87,13 @@ async function createServers(given: Partial<typeof USUAL> = {}) {
     await setReady(name, 'True');
   }
   /** Where the last announcement has sent the address, and the servers that a firewall closes or that nothing reaches. */
-  const network = { routedTo: '', moves: 0, closed: new Set(isClosed ? NAMES : []), unplugged: new Set<string>() };
+  const network = {
+    isUsed,
+    routedTo: '',
+    moves: 0,
+    closed: new Set(isClosed ? NAMES : []),
+    unplugged: new Set<string>(),
+  };
   const provider = createProvider(clock, moveMs);
   const servers = NAMES.map((name) => {
     const machine = newMachine(name);
@@ -120,6 +133,7 @@ async function createServers(given: Partial<typeof USUAL> = {}) {
           return Promise.resolve(fails ? 'failed' : 'connected');
         },
         release: () => Promise.resolve(void (machine.hasAddress = false)),
+        isUsedByNeighbour: () => Promise.resolve(network.isUsed || network.routedTo !== ''),
         canRun: () => !machine.broken.has('program'),
         route(...args) {
           machine.commands += 1;
@@ -382,4 +396,15 @@ test('a server whose killed command never takes effect passes the address on', a
   t.is(tried(), 1);
   await pass(40);
   t.is(tried(), 3);
+});
+
+test('no server takes a new address until the device that has it lets go', async (t) => {
+  const { network, holders, pass, problems } = await createServers({ hasCommand: false, isUsed: true });
+  await pass(15);
+  t.is(network.moves, 0);
+  t.regex(problems(), /another device or a node has that address/);
+  network.isUsed = false;
+  await pass(10);
+  t.is(holders().length, 1);
+  t.is(problems(), '');
 });
