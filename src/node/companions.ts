@@ -3,6 +3,7 @@ import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import { readDiskTextFile } from '#src/cluster/identity.ts';
 import { USUAL_ANSWERS_FILE } from '#src/network/ingress/visits/usual-answers.ts';
 import { createRepeatedReadClient } from '#src/client/rereading.ts';
+import { sha256HexOfText } from '#src/cluster/join.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { createHistoryRecorder, type ObjectHistoryRecorder } from '#src/dashboard/past/recorder.ts';
 import type { KnownMetricSeriesCounts } from '#src/kubelet/metric-values.ts';
@@ -26,13 +27,13 @@ import { versionInfo } from './version.ts';
 import { siteAddressOf } from './network/moving-addresses.ts';
 
 export function createNodeIngress(
-  { options, own, clientOf, cache, replica, addresses }: ServerContext,
+  { options, own, clientOf, cache, replica, addresses, certificates }: ServerContext,
   onPorts: () => void,
 ): IngressController | undefined {
   const { ports, config } = options;
   if (ports.companions === undefined) return undefined;
   const { hostIp, cpuMillis } = kubeletSettings(options, own.identity, addresses);
-  return createIngressController({
+  const ingress = createIngressController({
     client: clientOf('system:ingress'),
     cache,
     clock: ports.clock,
@@ -57,6 +58,15 @@ export function createNodeIngress(
     },
     onLeadership: (handle) => replica.members.onLeadership(handle),
   });
+  // The proxy faces the internet, so it gets a key that is good for nothing else.
+  const shareLoginKey = (): void =>
+    ingress.setLoginKey({
+      cluster: sha256HexOfText(ports.crypto, `logins of ${own.identity.clusterId}`).slice(0, 16),
+      secret: sha256HexOfText(ports.crypto, `login signatures: ${own.keys.clusterKey}`),
+    });
+  shareLoginKey();
+  certificates.onRenewal(shareLoginKey);
+  return ingress;
 }
 
 export function createServerTelemetry(

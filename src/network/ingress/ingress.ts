@@ -79,6 +79,7 @@ export interface IngressController {
   /** The metrics of the proxy, for /metrics. */
   metricsText(): string;
   query: IngressProxySupervisor['query'];
+  setLoginKey: IngressProxySupervisor['setLoginKey'];
   visits: Pick<SiteVisitor, 'reports' | 'visitSoon' | 'hasSites'>;
   /** Adds the judge's verdicts on the sites to these metrics. */
   publishVerdicts(text: () => string): void;
@@ -256,6 +257,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
   }
 
   return {
+    setLoginKey: runner.setLoginKey,
     start() {
       keeper.start();
       void stock.start().then(follow);

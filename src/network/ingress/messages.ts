@@ -75,6 +75,13 @@ export interface IngressAgents {
   hiding?: readonly string[];
 }
 
+/** What the proxies of a cluster share to recognize each other's requests. See process/access/login-signature.ts. */
+export interface LoginSigningKey {
+  /** A public mark of the cluster, which outlasts its keys. */
+  cluster: string;
+  secret: string;
+}
+
 export type MessageToIngressProxy =
   /** Tells the proxy to listen at this address. This message comes first. */
   | ({
@@ -99,6 +106,7 @@ export type MessageToIngressProxy =
   | { type: 'change'; change: RoutingTableChange }
   /** A complete table that replaces the current one. */
   | { type: 'table'; table: RoutingTable }
+  | { type: 'loginKey'; key: LoginSigningKey }
   | ({ type: 'agents' } & IngressAgents)
   /** The Pod ranges of the other nodes that the cluster does not hear. */
   | { type: 'silent'; ranges: readonly string[] }

@@ -20,6 +20,7 @@ import {
   ACCESS_LOG_BYTES_MAX,
   INGRESS_PROXY_MESSAGE_FIELDS,
   type IngressProxySettings,
+  type LoginSigningKey,
   type MessageFromIngressProxy,
 } from './messages.ts';
 
@@ -76,6 +77,7 @@ export interface IngressProxySupervisor {
   use(isNeeded: boolean): void;
   /** Tells the proxy about the agents, if they have changed. */
   setAgents(agents: IngressAgents): void;
+  setLoginKey(this: void, key: LoginSigningKey): void;
   /** Tells the proxy the Pod ranges of silent nodes, if they have changed. */
   setSilentRanges(ranges: readonly string[]): void;
   /** Stops the proxy. With `isRestart`, the proxy keeps its ports open for the proxy of the node's next process. */
@@ -112,6 +114,7 @@ export function createIngressProxySupervisor(options: {
   let ports: string | undefined;
   let addresses: readonly string[] = [];
   let agents: IngressAgents = { addresses: [] };
+  let loginKey: LoginSigningKey | undefined;
   let silentRanges: readonly string[] = [];
 
   const queries = new PendingCalls({
@@ -183,6 +186,7 @@ export function createIngressProxySupervisor(options: {
       },
       ...(agents.addresses.length === 0 ? [] : [{ type: 'agents', ...agents }]),
       ...(silentRanges.length === 0 ? [] : [{ type: 'silent', ranges: silentRanges }]),
+      ...(loginKey === undefined ? [] : [{ type: 'loginKey', key: loginKey }]),
       ...changes(true),
     ],
     message: (message) => take(message as MessageFromIngressProxy),
@@ -218,6 +222,10 @@ export function createIngressProxySupervisor(options: {
         return;
       agents = next;
       if (proxy.state === 'running') proxy.send({ type: 'agents', ...agents });
+    },
+    setLoginKey(key) {
+      loginKey = key;
+      if (proxy.state === 'running') proxy.send({ type: 'loginKey', key });
     },
     setSilentRanges(ranges) {
       if (ranges.join() === silentRanges.join()) return;

@@ -1,13 +1,14 @@
 /**
  * External authentication: a user's service decides about each request. It is named by `auth-url`, or by the filter
  * ExternalAuth of a Gateway's route.
- * Read next: gate.ts, access/login-transport.ts.
+ * Read next: gate.ts, access/login-transport.ts, access/login-signature.ts.
  */
 import { type HttpHeaderField, isHopByHopField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import { requestHeaderChangeOf } from '#src/network/ingress/header-snippets.ts';
 import { expandNginxVariables } from '#src/network/ingress/nginx-variables.ts';
 import type { ExternalAuth, RouteProxySettings } from '#src/network/ingress/route.ts';
 import type { ProxyAccessDecision } from './access-decision.ts';
+import type { LoginSigner } from './access/login-signature.ts';
 import {
   askLoginPod,
   createLoginHostRequester,
@@ -48,7 +49,9 @@ export function createExternalAuthCheck({
   pods,
   balancer,
   ports,
+  signer,
 }: {
+  signer: LoginSigner;
   pods: PodConnectionPool;
   balancer: () => PodBalancer;
   /** Returns the ports at which this proxy serves Ingresses. */
@@ -62,13 +65,14 @@ export function createExternalAuthCheck({
     external: ExternalAuth,
     { request, origin, handling }: LoginQuestion,
   ): LoginPlace | string {
+    // The authentication URL is the requested URL itself, so the authentication request would need authentication too,
+    // in an endless loop.
+    const isSameHost = HERE.test(external.url) || url.host === request.authority.toLowerCase();
+    if (isSameHost && request.target.split('?')[0] === url.pathname) return 'its own path needs a login, too';
     if (!HERE.test(external.url)) {
       const refusal = (): Error => new Error(`${url.hostname} is a local address of the node, which is not asked`);
       return { route: { guard: { refusal } } };
     }
-    // The authentication URL is the requested URL itself, so the authentication request would need authentication too,
-    // in an endless loop.
-    if (request.target.split('?')[0] === url.pathname) return 'its own path needs a login, too';
     // The client chooses this host name, so the request goes to this proxy's own ports instead of wherever DNS points.
     // The node might not be able to resolve the name either.
     const { http, https } = handling.entrance?.ports ?? ports();
@@ -96,7 +100,9 @@ export function createExternalAuthCheck({
     const sent = headerEdits ? applyRequestHeaderChange(usual, requestHeaderChangeOf(headerEdits, question)) : usual;
     if (pool !== undefined) return await askLoginPod(sent, { pool, pods, balancer, wantsBody: isForwardAuth });
     const place = placeOf(url, external, question);
-    return typeof place === 'string' ? place : await askHost(url, sent, { ...place, wantsBody: isForwardAuth });
+    return typeof place === 'string'
+      ? place
+      : await askHost(url, signer.sign(sent), { ...place, wantsBody: isForwardAuth });
   }
 
   return async (external, question) => {

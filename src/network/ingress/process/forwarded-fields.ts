@@ -4,6 +4,7 @@
  */
 import { type HttpHeaderField, isHopByHopField } from '#src/network/ingress/head.ts';
 import type { RouteProxySettings } from '#src/network/ingress/route.ts';
+import { LOGIN_SIGNATURE_FIELD } from './access/login-signature.ts';
 import { clientCertificateFields } from './client-certificates.ts';
 import { type ConnectionOrigin, headerField, type ProxyRequest } from './downstream.ts';
 
@@ -14,7 +15,7 @@ import { type ConnectionOrigin, headerField, type ProxyRequest } from './downstr
 const OURS = new Set([
   ...['x-forwarded-for', 'x-forwarded-host', 'x-forwarded-port', 'x-forwarded-proto', 'x-forwarded-scheme'],
   ...['x-forwarded-prefix', 'x-scheme', 'x-real-ip', 'x-original-forwarded-for', 'forwarded', 'proxy'],
-  ...['x-original-url', 'x-original-uri', 'x-rewrite-url', 'x-forwarded-uri', 'x-request-id'],
+  ...['x-original-url', 'x-original-uri', 'x-rewrite-url', 'x-forwarded-uri', 'x-request-id', LOGIN_SIGNATURE_FIELD],
 ]);
 const OF_CERTIFICATE = 'ssl-client-';
 

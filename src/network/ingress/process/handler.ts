@@ -28,6 +28,7 @@ import {
 import { createPodBalancer, type SkippedEndpoints, type BalancedEndpoint } from './balance.ts';
 import type { ClientQuotas } from './client-quotas.ts';
 import { isAddressInRanges, isAtEntrance } from './access/address-ranges.ts';
+import { LoginSigner } from './access/login-signature.ts';
 import { CustomErrorPageExchange } from './error-pages.ts';
 import { createExternalAuthCheck } from './external-login.ts';
 import { ForwardedExchange, type ProxyForwardContext } from './forward.ts';
@@ -64,6 +65,7 @@ export interface ProxyRequestHandler {
   handle: HandleProxyRequest;
   routeFor: ProxyForwardContext['routeNow'];
   noteRefusal: NoteRefusal;
+  readonly loginSigner: LoginSigner;
   /** Pods in these ranges get a turn only if no other Pod is left. */
   setSilentRanges(ranges: readonly string[]): void;
   /** Returns true if a listener on this port forwards bytes without parsing them. */
@@ -116,9 +118,10 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     under: new ArraySet(),
     routeNow: (request, origin) => placeOf(request, origin).route,
   };
+  const loginSigner = new LoginSigner();
   const gate = createIngressRequestGate({
     logins: createBasicAuthChecker(),
-    askElsewhere: createExternalAuthCheck({ pods, balancer: () => ground.balancer, ports }),
+    askElsewhere: createExternalAuthCheck({ pods, balancer: () => ground.balancer, ports, signer: loginSigner }),
     rates,
     securePort: () => ports().https,
     compile: (pattern) => compile(pattern),
@@ -192,7 +195,8 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
 
     const orderFor = (verdict: ProxyAccessGranted): ForwardRequestOptions => {
       const { affinity, hashBy } = handling;
-      const sent = buildUpstreamPodRequest(request, { origin, memo, port, handling, id, more: verdict.toPod, compile });
+      const more = loginSigner.withSignedFields(request, verdict.toPod);
+      const sent = buildUpstreamPodRequest(request, { origin, memo, port, handling, id, more, compile });
       return {
         request,
         downstream,
@@ -236,6 +240,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
 
   return {
     handle,
+    loginSigner,
     routeFor: ground.routeNow,
     setSilentRanges(ranges) {
       silentRanges = ranges;

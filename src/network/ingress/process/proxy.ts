@@ -14,6 +14,7 @@ import type {
   IngressProxyQuery,
   IngressAgents,
   IngressProxySettings,
+  LoginSigningKey,
   MessageFromIngressProxy,
   MessageToIngressProxy,
 } from '#src/network/ingress/messages.ts';
@@ -61,6 +62,7 @@ export function createIngressProxy(
   let offer: SocketHandoverOffer | undefined;
   const inherited: InheritedSockets = new Map();
   let agents: IngressAgents = { addresses: [] };
+  let loginKey: LoginSigningKey | undefined;
   let silentRanges: readonly string[] = [];
   let ticks = 0;
   let aloneSinceTick: number | undefined;
@@ -153,6 +155,7 @@ export function createIngressProxy(
         held: serving.held,
       });
       workerPool.setAgents(agents);
+      if (loginKey !== undefined) workerPool.setLoginKey(loginKey);
       workerPool.setSilentRanges(silentRanges);
       for (const port of portSet.all()) workerPool.open(port);
     }
@@ -179,6 +182,11 @@ export function createIngressProxy(
         agents = message;
         serving.agents.use(agents);
         return workerPool?.setAgents(agents);
+      }
+      if (message.type === 'loginKey') {
+        loginKey = message.key;
+        serving.handler.loginSigner.use(loginKey);
+        return workerPool?.setLoginKey(loginKey);
       }
       if (message.type === 'silent') {
         silentRanges = message.ranges;

@@ -50,6 +50,7 @@ export function createExtraProxyWorker(
     async take(message, server) {
       if (message.type === 'may') rates.answer(message.id, message.may);
       else if (message.type === 'agents') serving.agents.use(message);
+      else if (message.type === 'loginKey') serving.handler.loginSigner.use(message.key);
       else if (message.type === 'silent') serving.handler.setSilentRanges(message.ranges);
       else if (message.type === 'recentAnswers')
         send({ type: 'recentAnswers', id: message.id, answers: serving.notes.recentAnswers(message.namespace) });

@@ -8,7 +8,12 @@ import { type ChildProcess, fork } from 'node:child_process';
 import type { Server } from 'node:net';
 import { onChildProcessExit } from '#src/base/child-process.ts';
 import { PendingCalls } from '#src/base/pending-calls.ts';
-import type { IngressAgents, IngressProxySettings, MessageFromIngressProxy } from '#src/network/ingress/messages.ts';
+import type {
+  IngressAgents,
+  IngressProxySettings,
+  LoginSigningKey,
+  MessageFromIngressProxy,
+} from '#src/network/ingress/messages.ts';
 import { fullRoutingTableChange, type KeyedRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
 import type { RouteAnswers } from '#src/network/ingress/recent-answers.ts';
 import type { ClientRateLimits } from '#src/network/ingress/route.ts';
@@ -31,6 +36,7 @@ export type ToProxyWorker =
   | { type: 'open'; port: number; isSecure: boolean }
   | { type: 'close'; port: number }
   | ({ type: 'agents' } & IngressAgents)
+  | { type: 'loginKey'; key: LoginSigningKey }
   | { type: 'silent'; ranges: readonly string[] }
   /** Another proxy has taken over the ports, and the worker is about to be stopped. */
   | { type: 'handedOver' }
@@ -54,6 +60,7 @@ export interface ProxyWorkerPool {
   open(proxyPort: OpenProxyPort): void;
   close(port: number): void;
   setAgents(agents: IngressAgents): void;
+  setLoginKey(key: LoginSigningKey): void;
   setSilentRanges(ranges: readonly string[]): void;
   hasNews(): boolean;
   /** Collects the recent answers of all workers. A worker that exits meanwhile has none. */
@@ -122,6 +129,7 @@ export function createProxyWorkerPool(options: {
   /** The metrics of workers that have died, retained because counters must never decrease. */
   let past = '';
   let agents: IngressAgents = { addresses: [] };
+  let loginKey: LoginSigningKey | undefined;
   let silentRanges: readonly string[] = [];
   let isNew = false;
   let isOver = false;
@@ -178,6 +186,7 @@ export function createProxyWorkerPool(options: {
     workers.add(worker);
     sendTo(worker, { type: 'help', settings, ports });
     sendTo(worker, { type: 'agents', ...agents });
+    if (loginKey !== undefined) sendTo(worker, { type: 'loginKey', key: loginKey });
     sendTo(worker, { type: 'silent', ranges: silentRanges });
     if (last !== undefined) for (const change of [fullRoutingTableChange(held), last]) give(worker, change);
     child.on('message', (message) => take(worker, message as FromProxyWorker));
@@ -223,6 +232,10 @@ export function createProxyWorkerPool(options: {
     setAgents(next) {
       agents = next;
       for (const worker of workers) sendTo(worker, { type: 'agents', ...agents });
+    },
+    setLoginKey(key) {
+      loginKey = key;
+      for (const worker of workers) sendTo(worker, { type: 'loginKey', key });
     },
     setSilentRanges(ranges) {
       silentRanges = ranges;
