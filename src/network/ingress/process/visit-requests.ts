@@ -63,8 +63,13 @@ export async function visitThroughProxy(
     const { cookies, ...response } = await exchange({ request, origin, order, leftMs }, proxy.handler);
     for (const cookie of isFollowedRedirect(response) ? cookies.slice(0, COOKIES_PER_RESPONSE_MAX) : []) {
       // Loaded late, since it brings the list of public suffixes.
-      jar ??= new (await import('tough-cookie')).CookieJar(undefined, { looseMode: true });
-      jar.setCookieSync(cookie, url.href, { ignoreError: true });
+      const library = await import('tough-cookie');
+      jar ??= new library.CookieJar(undefined, { looseMode: true });
+      const parsed = library.Cookie.parse(cookie, { loose: true });
+      // A host that is itself a public suffix, as `wiki` is, may set cookies for itself (RFC 6265 §5.3, step 5). The jar would drop them.
+      if (parsed?.domain === url.hostname && !library.getPublicSuffix(url.hostname, { ignoreError: true }))
+        parsed.domain = null;
+      if (parsed !== undefined) jar.setCookieSync(parsed, url.href, { ignoreError: true });
     }
     if (isRateLimited(response, route, proxy.held)) return { refused: 'its rate limit does not allow it now' };
     return isRefusalOfProxy(response, route) ? { ...response, why: GUARDED_BY_PROXY } : response;

@@ -150,6 +150,22 @@ test('a visit follows a redirect within its site, with the cookie that came with
   );
 });
 
+// As in Chromium 156. `home.arpa` is a public suffix.
+for (const [host, cookie] of [
+  ['wiki', 'a=1'],
+  ['home.arpa', 'b=1'],
+  ['wiki.home.arpa', undefined],
+] as const)
+  test(`a visit to ${host} keeps a cookie for a public suffix only if that is the host`, async (t) => {
+    const fields = { location: '/en', 'set-cookie': ['a=1; Domain=wiki', 'b=1; Domain=home.arpa'] };
+    const { seen } = await visited(
+      t,
+      ({ url }, response) => response.writeHead(url === '/' ? 302 : 200, fields).end(),
+      [{ host }],
+    );
+    t.is(seen[1]!.headers.cookie, cookie);
+  });
+
 test("a visit follows no redirect to an address, to another namespace's site, or to a backend outside", async (t) => {
   const others = [
     { host: 'other.example', from: { kind: 'Ingress', namespace: 'other', name: 'web' } },
