@@ -57,6 +57,16 @@ export function controllerWorkload(key: string, image: string, args: readonly st
   ];
 }
 
+/** ingress-nginx for the class `nginx`, with these settings. */
+export const nginxController = (data: Record<string, string> = {}, tag = 'v1.15.1'): KubeObject[] => [
+  objectOf('networking.k8s.io/v1', 'IngressClass', 'nginx', {
+    metadata: { name: 'nginx' },
+    spec: { controller: 'k8s.io/ingress-nginx' },
+  }),
+  ...controllerWorkload('network/nginx', `ingress-nginx/controller:${tag}`, ['--configmap=network/nginx']),
+  objectOf('v1', 'ConfigMap', 'network/nginx', { data }),
+];
+
 export const k3sTraefik = (args: readonly string[] = K3S_TRAEFIK_FLAGS, tag = '3.7.1'): KubeObject[] => [
   objectOf('networking.k8s.io/v1', 'IngressClass', 'traefik', {
     metadata: { name: 'traefik', annotations: { 'ingressclass.kubernetes.io/is-default-class': 'true' } },

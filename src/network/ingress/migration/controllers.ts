@@ -22,6 +22,7 @@ import type { ControllerWorkload } from './controller-workload.ts';
 import { withDoubtfulHolesClosed } from './doubts.ts';
 import { type ClusterExport, type ExportedObject, recordOf, recordsOf, textOf } from './export.ts';
 import { findObjectsInEffect, type IgnoredSite } from './in-effect.ts';
+import { doubtsOfSnippets } from './nginx-accepted.ts';
 import { allowlistOfAddresses, protectionsAmong, routesOfNginxIngresses } from './nginx-routes.ts';
 import type { OldBehavior, OldRoute } from './old-routes.ts';
 import {
@@ -297,7 +298,7 @@ interface SettingsAndRoutes {
 
 function nginxPartsOf({ kind, sites, config, workload, choices }: ControllerParts): SettingsAndRoutes {
   // Other controllers have no limit for uploads.
-  const settings = config ?? {
+  const settings: TranslatedControllerConfig = config ?? {
     annotations: { [annotationKeyOf('proxy-body-size')]: '0' },
     losses: [],
     changes: [],
@@ -308,6 +309,7 @@ function nginxPartsOf({ kind, sites, config, workload, choices }: ControllerPart
   const ingresses = sites.filter((one) => one.kind === 'Ingress') as Ingress[];
   const awake: OldBehavior = {
     loss: 'ssl-passthrough takes effect, which the controller ignored without --enable-ssl-passthrough',
+    mayLockOut: true,
   };
   const wakes = ({ ingress }: OldRoute): boolean =>
     ingress.metadata.annotations?.[annotationKeyOf('ssl-passthrough')] === 'true' &&
@@ -317,9 +319,16 @@ function nginxPartsOf({ kind, sites, config, workload, choices }: ControllerPart
   const open = addresses.filter((one) => reachOfAddress(one, choices) !== 'private');
   return {
     settings,
-    unread: [...settings.unknowns],
+    unread: settings.unknowns.filter((text) => settings.unknownEffects?.includes(text) !== true),
     openAddresses: open.length > 0 ? open : addresses,
-    routes: routes.map((route) => (wakes(route) ? { ...route, behaviors: [...route.behaviors, awake] } : route)),
+    routes: routes.map((route) => ({
+      ...route,
+      behaviors: [
+        ...route.behaviors,
+        ...(wakes(route) ? [awake] : []),
+        ...doubtsOfSnippets(route.ingress, { configMap: settings.configMap, image: workload?.container.image }),
+      ],
+    })),
   };
 }
 

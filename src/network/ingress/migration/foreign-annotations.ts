@@ -8,6 +8,7 @@ import { type AnnotatedSettings, closeByAnnotation } from '../annotation-setting
 import { CLASS_ADDRESSES_ANNOTATION, isPrivateEntrance, PRIVATE_NAME } from '../class/entrance.ts';
 import type { IngressAnnotationProblem } from '../problem.ts';
 import { FOREIGN_FEATURES, type ForeignFeature } from './foreign-features.ts';
+import { canonicalAnnotationKey } from './traefik-annotations.ts';
 import { featureNamed, featuresOfMiddleware, featuresOfTlsOption, type TraefikObject } from './traefik.ts';
 
 /** The prefixes under which other controllers have their annotations. */
@@ -24,7 +25,9 @@ const NAMES_MAX = 32;
 
 /** Whether an Ingress names one of Traefik's objects. */
 export const namesTraefikObjects = ({ annotations }: ObjectMeta): boolean =>
-  (annotations?.[`${ROUTER}middlewares`] ?? annotations?.[`${ROUTER}tls.options`]) !== undefined;
+  Object.keys(annotations ?? {})
+    .map(canonicalAnnotationKey)
+    .some((key) => key === `${ROUTER}middlewares` || key === `${ROUTER}tls.options`);
 
 /** A feature, with the name of the middleware or the like that has it. */
 interface Use {
@@ -42,9 +45,12 @@ export function judgeForeignAnnotations(
   for (const key of Object.keys(annotations)
     .filter((one) => FOREIGN.test(one))
     .toSorted()) {
-    const text = withoutReplacedNames(key, annotations[key]?.trim() ?? '', settings.replacedNames);
+    const canonical = canonicalAnnotationKey(key);
+    const text = withoutReplacedNames(canonical, annotations[key]?.trim() ?? '', settings.replacedNames);
     if (text === undefined) continue;
-    const uses = SWITCHED_OFF.test(text) ? [] : usesOf(key, text, { namespace, objects: traefikObjects?.() ?? [] });
+    const uses = SWITCHED_OFF.test(text)
+      ? []
+      : usesOf(canonical, text, { namespace, objects: traefikObjects?.() ?? [] });
     const lost = uses.filter(({ feature }) => !feature.isReplacedIn(settings));
     for (const { feature, name } of lost) {
       const what = `annotation ${key}${name === undefined ? '' : `: ${name.slice(0, 200)}`}`;

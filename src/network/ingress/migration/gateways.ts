@@ -270,7 +270,7 @@ function judgeSurroundings(
     else if (!UNDERSTOOD_CONTROLLERS.test(ofClass.spec.controllerName))
       findings.add(route, 'unknown', `the settings of the controller ${ofClass.spec.controllerName}`);
     else if (!isWritten && ofClass.spec.controllerName !== GATEWAY_CONTROLLER_NAME)
-      findings.add(route, 'changed', `nothing serves it until its Gateway has gatewayClassName: kontiki`);
+      findings.add(route, 'down', `nothing serves it until its Gateway has gatewayClassName: kontiki`);
     if (ofClass?.spec.controllerName.includes('envoyproxy') === true && route.kind === 'HTTPRoute')
       findings.add(
         route,

@@ -22,7 +22,7 @@ import { isOurClass, type OldController, reachNamesOf, readOldControllers } from
 import { ClusterExport, exportedKeyOf } from './export.ts';
 import { SiteFindings, type SiteVerdict } from './findings.ts';
 import { compareGateways, GATEWAY_ROUTE_KINDS, type MovedGateways, moveGateways, tableOfGateways } from './gateways.ts';
-import { addLoginFindings } from './login-findings.ts';
+import { addLoginFindings, createCertificateTest } from './login-findings.ts';
 import { createNewSide } from './new-side.ts';
 import { findObstacles, isTraefikDashboard, type MigrationObstacle } from './obstacles.ts';
 import { createPatternCompiler } from './old-routes.ts';
@@ -204,9 +204,10 @@ function judge({ cluster, controllers, classes, moved, ingresses, secrets, optio
   });
   compareGateways({ ...options, cluster, moved, table, ask, compile, findings });
   const oldRoutes = controllers.flatMap(({ routes }) => routes);
+  const hasCertificate = createCertificateTest(controllers);
   for (const route of ofIngresses.routes) {
     const site = sites.get(`${route.from.namespace}/${route.from.name}`)?.site;
-    if (site !== undefined) addLoginFindings(findings, { site, route }, { cluster, oldRoutes });
+    if (site !== undefined) addLoginFindings(findings, { site, route }, { cluster, oldRoutes, ask, hasCertificate });
   }
   const ofIngress = [...exposing].flatMap(([{ from }, url]) =>
     from.kind === 'Ingress' ? [[`${from.namespace}/${from.name}`, url] as const] : [],

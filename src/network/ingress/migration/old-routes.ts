@@ -25,6 +25,8 @@ export interface OldBehavior {
   /** What differs even with them. */
   remains?: string;
   protection?: ProtectionKind;
+  /** Set if visitors may no longer get their pages when it is lost. */
+  mayLockOut?: true;
   /** Set if its annotations belong on the class. */
   isOfClass?: true;
   /** Set if it is not known what it does. It may be a protection. */

@@ -8,7 +8,7 @@ import { CLOSED_ANNOTATION, REPLACES_ANNOTATION } from '../own-annotations.ts';
 import type { OldController } from './controllers.ts';
 import { commaListOf, exportedKeyOf } from './export.ts';
 import type { OldBehavior, OldRoute, ProtectionKind } from './old-routes.ts';
-import { TRAEFIK_PREFIX } from './traefik-accepted.ts';
+import { routerAnnotationsOf, TRAEFIK_PREFIX } from './traefik-annotations.ts';
 import { SNIPPET } from './traefik-middlewares.ts';
 
 export interface PlannedIngresses {
@@ -113,9 +113,10 @@ function traefikAnnotationsOf(
   behaviors: readonly OldBehavior[],
 ): Record<string, string> {
   const { annotations: given = {} } = old.metadata;
-  const hasRouter = Object.keys(given).some((key) => key.startsWith(`${TRAEFIK_PREFIX}router.`));
+  const router = routerAnnotationsOf(given);
+  const hasRouter = Object.keys(router).length > 0;
   const names = ['entrypoints', 'middlewares', 'tls.options'].flatMap((name) =>
-    commaListOf(given[`${TRAEFIK_PREFIX}router.${name}`]),
+    commaListOf(router[`${TRAEFIK_PREFIX}router.${name}`]),
   );
   const lost = behaviors.find(
     ({ protection, annotations }) =>

@@ -31,6 +31,7 @@ import {
   createOldRouter,
   type OldBehavior,
   type OldRoute,
+  type ProtectionKind,
   type SampleRequest,
 } from './old-routes.ts';
 import { hasProtectionOfKind } from './plan.ts';
@@ -195,16 +196,32 @@ function compareAnswers(
   else noteChangesOfOwnRoute(played, { now, site: own }, note);
   if (isRedirectedToHttps(request, now) || !reachesPod(now)) return false;
 
+  const added = addedProtectionOf(played, now);
+  if (added !== undefined) note('down', `${url} is refused without ${added}, which it did not need`, 'stricter');
   const byFate = Map.groupBy(played.guards, (guard) => fateOfGuard(guard, { site, isOwn: own !== undefined }));
   for (const { loss } of byFate.get('replaced') ?? [])
-    note('changed', `its own annotations protect it, and may admit other clients than before (${loss})`);
+    note('unknown', `whether its own annotations admit the same clients as before (without them, ${loss})`);
   for (const guard of byFate.get('lost') ?? []) findings.add(old.site, 'exposed', withRemedy(guard), guard.loss);
   for (const { loss } of byFate.get('bypassed') ?? [])
     findings.add(old.site, 'exposed', `${url} goes to ${titleOfRoute(now)}, so ${loss}`, loss);
   return byFate.keys().some((fate) => IS_EXPOSING[fate]);
 }
 
-type NoteDifference = (is: 'down' | 'changed', text: string, topic?: string) => void;
+/** Returns what a request must have now, if it met no protection of that kind. */
+function addedProtectionOf({ guards, isOfTraefik }: Played, { handling }: IngressRoute): string | undefined {
+  const lacked = (kind: ProtectionKind): boolean =>
+    !guards.some(({ protection }) => protection === kind || protection === 'unknown');
+  const rules = [handling, handling.ofClass ?? {}];
+  if (lacked('login') && rules.some(({ basic, external }) => basic ?? external)) return 'a login';
+  if (lacked('allowlist') && rules.some(({ allow }) => allow?.length)) return 'an address in the allowlist';
+  if (lacked('denylist') && rules.some(({ deny }) => deny?.length)) return 'an address outside the denylist';
+  // Under ingress-nginx too, one Ingress asks for the certificates of its whole host.
+  return isOfTraefik && lacked('clientCertificates') && handling.clients?.mode === 'on'
+    ? 'a client certificate'
+    : undefined;
+}
+
+type NoteDifference = (is: 'down' | 'unknown' | 'changed', text: string, topic?: string) => void;
 
 /** What can become of a protection on a request that now reaches a Pod, and whether `--write` must close the route for that. */
 const IS_EXPOSING = {
@@ -253,8 +270,10 @@ function noteChangesOfOwnRoute(
         'nobody can log in where its errors middleware showed the login page: add auth-signin with the URL of that page',
       );
     if (isKept && behavior.remains !== undefined) note('changed', behavior.remains);
-    if (!isKept && behavior.loss !== '' && (behavior.protection ?? behavior.isUnknown) === undefined)
-      note('changed', withRemedy(behavior));
+    if (isKept || behavior.loss === '' || (behavior.protection ?? behavior.isUnknown) !== undefined) continue;
+    if (behavior.mayLockOut === true)
+      note('unknown', `whether visitors still get their pages: ${withRemedy(behavior)}`);
+    else note('changed', withRemedy(behavior));
   }
 }
 

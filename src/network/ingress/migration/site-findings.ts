@@ -12,8 +12,10 @@ import type { SiteFindings } from './findings.ts';
 import { ADDRESS_PLACEHOLDER } from './reach.ts';
 import type { NewSite } from './requests.ts';
 import { type IngressReview, pathsOfRoutes } from './review.ts';
+import { addStricterFindings } from './stricter-findings.ts';
 
 const CLOSING_REASONS = ['NoProtection', 'BadAnnotation', 'Overlap'];
+const LIMITING = /\/(?:limit-(?:rps|rpm|connections)|proxy-body-size)$/;
 
 export function addReviewFindings(
   findings: SiteFindings,
@@ -30,6 +32,9 @@ export function addReviewFindings(
     const { reason, message } = problem;
     if (closing.includes(problem)) findings.add(site, 'down', message);
     else if (reason === 'PublicClass') findings.add(site, closedPaths.length > 0 ? 'changed' : 'exposed', message);
+    // What is ignored may be a user's password, or a higher limit.
+    else if (reason === 'BadAnnotation' && controller !== undefined)
+      findings.add(site, 'unknown', `whether all its visitors are still served: ${message}`);
     // For Traefik's annotations, the requests show what is lost.
     else if (reason !== 'UnsupportedAnnotation' || !isOfTraefik) findings.add(site, 'changed', message);
   }
@@ -43,14 +48,12 @@ interface SiteSurroundings {
   classes: readonly IngressClass[];
   /** The Secrets that are written. */
   secrets: readonly Secret[];
+  isWritten: boolean;
   hostsOfCertificate?: ((pem: string) => readonly string[]) | undefined;
 }
 
-export function addSiteFindings(
-  findings: SiteFindings,
-  { site, ingress, ofClass }: NewSite,
-  around: SiteSurroundings,
-): void {
+export function addSiteFindings(findings: SiteFindings, now: NewSite, around: SiteSurroundings): void {
+  const { site, ingress, ofClass } = now;
   const { review, controller, cluster, classes, secrets } = around;
   const own = ingress.metadata.annotations ?? {};
   if ([own, ofClass].some((annotations) => annotations[CLASS_ADDRESSES_ANNOTATION] === ADDRESS_PLACEHOLDER)) {
@@ -78,22 +81,16 @@ export function addSiteFindings(
         'changed',
         `annotations that Traefik ignored take effect: ${awake.map((key) => key.slice(annotationKeyOf('').length)).join(', ')}`,
       );
+    for (const key of awake.filter((one) => LIMITING.test(one) && own[one] !== '0'))
+      findings.add(
+        site,
+        'unknown',
+        `whether its visitors stay within ${key.slice(annotationKeyOf('').length)}: ${own[key]}`,
+      );
     addCertificateFindings(findings, site, around);
-    return;
   }
-  // Under ingress-nginx an annotation replaces the controller's setting. A class's protection holds in addition.
-  const { allow, external, ofClass: rules } = review.routes[0]?.handling ?? {};
-  if (rules?.allow !== undefined && allow !== undefined && allow.join() !== rules.allow.join())
-    findings.add(
-      site,
-      'changed',
-      "the class's allowlist holds in addition to its own; to admit others, give it another class",
-    );
-  if (
-    rules?.external !== undefined &&
-    (own[annotationKeyOf('enable-global-auth')] === 'false' || external !== undefined)
-  )
-    findings.add(site, 'changed', "the class's login holds for it too; to do without, give it another class");
+  for (const { handling } of review.routes)
+    addStricterFindings(findings, now, { now: handling, controller, isWritten: around.isWritten });
 }
 
 /** Traefik picks a certificate by the names in it, from all that any site lists. The proxy goes by the hosts in `spec.tls`. */

@@ -10,6 +10,7 @@ import { isRecord } from '#src/base/is-record.ts';
 import { type AcceptedFields, doubtAbout, doubtsOfFields, textMatching, type ValueTest } from './doubts.ts';
 import { type ClusterExport, type ExportedObject, exportedTitleOf, recordOf, textOf } from './export.ts';
 import type { OldBehavior } from './old-routes.ts';
+import { TRAEFIK_PREFIX } from './traefik-annotations.ts';
 
 const isText: ValueTest = (value) => typeof value === 'string';
 const isFlag: ValueTest = (value) => typeof value === 'boolean';
@@ -170,8 +171,6 @@ const ANNOTATIONS: AcceptedFields = {
   'service.serversscheme': textMatching(/^(?:https?|h2c)$/),
   ...all(textMatching(/^false$/), 'service.nativelb', 'service.nodeportlb'),
 };
-
-export const TRAEFIK_PREFIX = 'traefik.ingress.kubernetes.io/';
 
 /** For an Ingress or a Service. */
 export function doubtsOfTraefikAnnotations(owner: string, annotations: Record<string, string> = {}): OldBehavior[] {

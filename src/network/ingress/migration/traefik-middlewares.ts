@@ -28,6 +28,7 @@ interface MiddlewareType {
   /** What happens without it. */
   loss: string;
   protection?: ProtectionKind;
+  mayLockOut?: true;
   /** The fields that `translate` reads. With any other, it is not called. */
   fields?: readonly string[];
   /** Returns the names without their prefix, or why there is no translation. */
@@ -152,7 +153,7 @@ const ALLOWLIST: MiddlewareType = {
       : { annotations: { 'allowlist-source-range': textsOf(sourceRange).join() } },
 };
 const CONFINEMENT: MiddlewareType = { loss: 'visitors reach all paths of the Pod', protection: 'confinement' };
-const WHOLE_PATH = 'the Pod gets the whole path';
+const WHOLE_PATH: MiddlewareType = { loss: 'the Pod gets the whole path', mayLockOut: true };
 
 const MIDDLEWARE_TYPES: ReadonlyMap<string, MiddlewareType> = new Map(
   Object.entries<MiddlewareType>({
@@ -180,11 +181,11 @@ const MIDDLEWARE_TYPES: ReadonlyMap<string, MiddlewareType> = new Map(
     replacePath: CONFINEMENT,
     replacePathRegex: CONFINEMENT,
     stripPrefix: {
-      loss: WHOLE_PATH,
+      ...WHOLE_PATH,
       fields: ['prefixes'],
       translate: ({ prefixes }) => ({ annotations: { [STRIP_PREFIX_ANNOTATION]: textsOf(prefixes).join() } }),
     },
-    stripPrefixRegex: { loss: WHOLE_PATH },
+    stripPrefixRegex: WHOLE_PATH,
     redirectScheme: {
       loss: 'plain HTTP is served instead of redirected',
       fields: ['scheme', 'permanent', 'port'],
@@ -242,6 +243,7 @@ function behaviorOfType(title: string, [name, given]: [string, unknown], around:
   if (type === undefined)
     return { loss: `${title} (${name}) has no counterpart, and may keep visitors out`, protection: 'unknown' };
   const fields = recordOf(given);
+  const need = type.mayLockOut && { mayLockOut: type.mayLockOut };
   if (NEED_A_VALUE.includes(name) && !Object.values(fields).some(isSet))
     return unknownBehavior(`whether Traefik accepted ${title}: its ${name} sets nothing`);
   const others = otherFieldsOf(fields, type.fields ?? []);
@@ -253,10 +255,10 @@ function behaviorOfType(title: string, [name, given]: [string, unknown], around:
     // those that the Pod believes, such as Remote-User, so without it a visitor could send their own.
     const guard =
       'allowedHosts' in fields || 'customRequestHeaders' in fields ? ({ protection: 'unknown' } as const) : protection;
-    return { loss: `${type.loss}: ${title} (${name}) is lost, since ${why}`, ...guard };
+    return { loss: `${type.loss}: ${title} (${name}) is lost, since ${why}`, ...guard, ...need };
   }
   const annotations = annotationsOf(translated.annotations ?? {});
-  return { ...translated, ...protection, annotations, loss: `${type.loss}: ${title} (${name}) has no effect` };
+  return { ...translated, ...protection, ...need, annotations, loss: `${type.loss}: ${title} (${name}) has no effect` };
 }
 
 function roleOfType([name, fields]: [string, unknown]): Pick<OldBehavior, 'role'> {

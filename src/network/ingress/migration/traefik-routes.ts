@@ -25,12 +25,8 @@ import {
 import { allowlistOfAddresses } from './nginx-routes.ts';
 import { annotationsOf, type OldBehavior, type OldPath, type OldRoute, type Scheme } from './old-routes.ts';
 import { unclearReachMessage } from './reach.ts';
-import {
-  doubtsOfTraefikAnnotations,
-  doubtsOfTraefikPath,
-  doubtsOfTraefikRoute,
-  TRAEFIK_PREFIX,
-} from './traefik-accepted.ts';
+import { doubtsOfTraefikAnnotations, doubtsOfTraefikPath, doubtsOfTraefikRoute } from './traefik-accepted.ts';
+import { routerAnnotationsOf, TRAEFIK_PREFIX } from './traefik-annotations.ts';
 import { loginAfter } from './traefik-forward-auth.ts';
 import {
   behaviorsOfMiddlewares,
@@ -80,6 +76,11 @@ interface RouterOptions {
 type RouterParts = Pick<OldRoute, 'schemes' | 'isPrivate' | 'behaviors' | 'priority'>;
 
 const unknown = (loss: string): OldBehavior => ({ loss, isUnknown: true });
+
+const lostPort = (scheme: Scheme, port: number): OldBehavior => ({
+  loss: `it answers at port ${scheme === 'https' ? 443 : 80} instead of ${port}`,
+  mayLockOut: true,
+});
 
 /** Traefik makes one router for each entry point. They are grouped by scheme, since that is all that a request shows here. */
 function routerPartsOf(
@@ -156,7 +157,7 @@ function routerPartsOf(
     if (first === undefined) continue;
     const behaviors = [...common, ...(scheme === 'https' ? tlsBehaviorsOf(options, first, namespace, cluster) : [])];
     if (isOnOwnPort(first) && first.publicPort !== undefined && more.length === 0)
-      behaviors.push({ loss: `it answers at port ${scheme === 'https' ? 443 : 80} instead of ${first.publicPort}` });
+      behaviors.push(lostPort(scheme, first.publicPort));
     if (
       more.some(
         ({ middlewares, tlsOptions }) =>
@@ -191,7 +192,7 @@ function unclearEntryPointMessage({ name, reachedAt }: TraefikEntryPoint): strin
 /** Returns the entry points that an Ingress or IngressRoute names, in lower case. */
 export const entryPointsNamedBy = ({ metadata, spec }: ExportedObject): string[] =>
   [
-    ...commaListOf(metadata?.annotations?.[`${TRAEFIK_PREFIX}router.entrypoints`]),
+    ...commaListOf(routerAnnotationsOf(metadata?.annotations)[`${TRAEFIK_PREFIX}router.entrypoints`]),
     ...textsOf(recordOf(spec)['entryPoints']),
   ].map((name) => name.toLowerCase());
 
@@ -330,7 +331,8 @@ const ROUTER_ANNOTATIONS =
 const LAST_PRIORITY = -(2 ** 31);
 
 export function routesOfTraefikIngress(ingress: Ingress, around: TraefikSurroundings): OldRoute[] {
-  const { namespace = '', annotations = {} } = ingress.metadata;
+  const { namespace = '' } = ingress.metadata;
+  const annotations = routerAnnotationsOf(ingress.metadata.annotations);
   const router = (name: string): string | undefined => annotations[`${TRAEFIK_PREFIX}router.${name}`];
   const options: RouterOptions = {
     entryPoints: commaListOf(router('entrypoints')),
@@ -341,9 +343,7 @@ export function routesOfTraefikIngress(ingress: Ingress, around: TraefikSurround
     tlsOptions: router('tls.options'),
     certificateResolver: router('tls.certresolver'),
   };
-  const others = Object.keys(annotations).filter(
-    (key) => key.startsWith(TRAEFIK_PREFIX) && !ROUTER_ANNOTATIONS.test(key),
-  );
+  const others = Object.keys(annotations).filter((key) => !ROUTER_ANNOTATIONS.test(key));
   const doubts = others.length === 0 ? [] : [unknown(`what ${others.join(', ')} does`)];
   if (!ROUTE_VALUES.priority.test(router('priority') ?? '0') || !/^(?:true|false)$/.test(router('tls') ?? 'true'))
     // Traefik may then have ignored the Ingress, or all its annotations, so it stays closed.

@@ -3,11 +3,9 @@
  * service receive.
  */
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, request, type RequestListener, type Server } from 'node:http';
 import { createServer as createSecureServer, request as requestSecurely } from 'node:https';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import type { Ingress } from '#src/api/objects/networking.ts';
@@ -15,25 +13,20 @@ import { ANNOTATION_ROWS } from '#src/network/ingress/annotation-table.ts';
 import { NGINX_ANNOTATION_PREFIX } from '#src/network/ingress/annotations.ts';
 import { buildRoutingTable } from '#src/network/ingress/table.ts';
 import { SITE_CLIENTS, SITE_SECRETS, type SiteRequest, VISITOR } from '#test/support/annotated-site.ts';
-import { freePort } from '#test/support/free-port.ts';
 import { factsOf, service } from '#test/support/gateways.ts';
-import { certificate, HOST, portOf, proxyLab, say, until } from '#test/support/ingress-proxy.ts';
+import { certificate, HOST, portOf, proxyLab } from '#test/support/ingress-proxy.ts';
 import { needs } from '#test/support/needs.ts';
-import { NGINX, startNginx } from '#test/support/nginx.ts';
+import { NGINX } from '#test/support/nginx.ts';
 import { ANNOTATION_CASES } from '../annotation-cases.ts';
 import { KNOWN_DIFFERENCES } from './differences.ts';
-import { CUSTOM_HEADERS, nginxConfigOf, STRICT_TRANSPORT } from './nginx-config.ts';
+import { CUSTOM_HEADERS, STRICT_TRANSPORT } from './nginx-config.ts';
 import { NOT_COMPARED, type Scene, SCENES } from './scenes.ts';
+import { type Ports, startNginxFor, TLS } from './start-nginx.ts';
 
 /** Everything that was received for one request, keyed by `RECEIVER FIELD`. */
 type Received = Map<string, string>;
-interface Ports {
-  http: number;
-  https: number;
-}
 
 const SITES = Object.entries(SCENES).map(([title, scene], i) => ({ title, scene, host: `s${i}.example` }));
-const TLS = { cert: SITE_SECRETS['tls']?.['tls.crt'] ?? '', key: SITE_SECRETS['tls']?.['tls.key'] ?? '' };
 
 /** Answers as a web framework does. */
 const application: RequestListener = ({ url = '', headers }, response) => {
@@ -129,38 +122,6 @@ function ingressesOf({ ingresses, hasCertificate }: Scene, host: string): Ingres
   );
 }
 
-async function startNginxFor(
-  t: ExecutionContext,
-  services: readonly (readonly [name: string, port: number])[],
-): Promise<Ports> {
-  const directory = mkdtempSync(join(tmpdir(), 'kt-nginx-'));
-  const pemFile = join(directory, 'site.pem');
-  writeFileSync(pemFile, `${TLS.cert.trimEnd()}\n${TLS.key}`);
-  for (const [name, content] of Object.entries({
-    ...SITE_SECRETS['ca-and-list'],
-    users: SITE_SECRETS['users']?.['auth'] ?? '',
-  }))
-    writeFileSync(join(directory, name), content);
-  const ports = { http: await freePort(), https: await freePort() };
-  const listen = `listen ${HOST}:${ports.http}; listen ${HOST}:${ports.https} ssl;`;
-  const http = `ssl_certificate ${pemFile}; ssl_certificate_key ${pemFile}; variables_hash_max_size 8192; variables_hash_bucket_size 256;
-    proxy_headers_hash_bucket_size 128; map_hash_bucket_size 128; server_tokens off;
-    map $http_x_request_id $req_id { default $http_x_request_id; "" $request_id; }
-    map $scheme $hsts { https "${STRICT_TRANSPORT}"; }
-    ${services.map(([name, port]) => `upstream ${name} { server ${HOST}:${port} max_fails=0; }`).join('\n')}
-    ${SITES.map(({ scene, host }) => nginxConfigOf(scene, { host, listen, httpsPort: ports.https, targets: scene.requests.map(({ path = '/' }) => path) })).join('\n')}`;
-  const child = startNginx({ directory, host: HOST, ports, pemFile, backendPort: 1, directives: { http } });
-  t.teardown(() => {
-    child.kill('SIGKILL');
-    rmSync(directory, { recursive: true, force: true });
-  });
-  await until(async () => {
-    if (child.exitCode !== null) throw new Error(readFileSync(join(directory, 'error.log'), 'utf8'));
-    return (await say(ports.http, 'ready?\r\n\r\n').catch(() => '')) !== '';
-  });
-  return ports;
-}
-
 async function ask(ports: Ports, site: string, asked: SiteRequest, current: { received: Received }): Promise<Received> {
   const { path = '/', body, method = body === undefined ? 'GET' : 'POST', from = VISITOR, tls } = asked;
   const host = asked.host?.endsWith('.') === false ? asked.host : (asked.host ?? '') + site;
@@ -192,7 +153,7 @@ needs('nginx', NGINX !== undefined)(
   async (t) => {
     t.timeout(180_000);
     const { current, ports } = await startServices(t);
-    const nginx = await startNginxFor(t, ports);
+    const nginx = await startNginxFor(t, ports, SITES);
     const proxy = await proxyLab(t);
     const services = [...ports, ['empty'] as const].map(([name, ...pods]) => {
       const made = service(name, { namespace: 'default', pods });

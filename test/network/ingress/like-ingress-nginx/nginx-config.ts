@@ -169,7 +169,7 @@ function loginOf(get: Get, { id, ofHost, place }: Around): { http: string; serve
         ${set('X-Sent-From', 'nginx-ingress-controller')} ${set('X-Real-IP', '$remote_addr')} ${set('X-Forwarded-For', '$remote_addr')}
         ${set('X-Auth-Request-Redirect', '$request_uri')} ${buffersOf(get)} client_max_body_size ${get('proxy-body-size') ?? '1m'};
         ${certificateHeadersOf(ofHost)} ${get('auth-snippet') ?? ''}
-        set $target http://login${rest}; proxy_pass $target; }
+        set $target http://${authority.includes('.svc') ? 'login' : 'itself'}${rest}; proxy_pass $target; }
       ${when(signIn, `location @signin_${id} { internal; add_header Set-Cookie $auth_cookie; ALWAYS return 302 ${signIn}${when(!new RegExp(`[?&]${parameter}=`).test(signIn ?? ''), back)}; }`)}`,
     location: `auth_request /_login_${id}; auth_request_set $auth_cookie $upstream_http_set_cookie; add_header Set-Cookie $auth_cookie;
       ${copies.join(' ')} ${when(signIn, `error_page 401 = @signin_${id};`)}`,

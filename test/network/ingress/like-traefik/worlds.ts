@@ -235,8 +235,11 @@ function objectsOfSite(
 function ingressOf(shape: SiteShape, metadata: { namespace: string; name: string }, number: number): KubeObject {
   const { path, pathType, entryPoints, middlewares, priority } = shape;
   const host = hostOf(shape.host, metadata.namespace);
+  // Every other site spells as Authelia's manual does, and has the outdated annotation that authentik adds.
+  const isOdd = /[13]$/.test(metadata.name);
   const annotations = {
-    ...(entryPoints !== '' && { [`${ROUTER}entrypoints`]: entryPoints }),
+    ...(isOdd && { 'traefik.ingress.kubernetes.io/affinity': 'true' }),
+    ...(entryPoints !== '' && { [ROUTER + (isOdd ? 'entryPoints' : 'entrypoints')]: entryPoints }),
     ...(shape.hasRouterTls && { [`${ROUTER}tls`]: 'true' }),
     ...(priority !== 0 && { [`${ROUTER}priority`]: String(priority) }),
     ...(middlewares.length > 0 && {

@@ -2,11 +2,11 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { checkMigration } from '#src/network/ingress/migration/old-cluster.ts';
-import { ingressAt, ingressClass } from '#test/support/ingress-objects.ts';
+import { ingressAt } from '#test/support/ingress-objects.ts';
 import {
-  controllerWorkload,
   K3S_TRAEFIK_FLAGS,
   k3sTraefik,
+  nginxController,
   ROUTER,
   secretOf,
   serviceOf,
@@ -119,16 +119,15 @@ for (const [match, entryPoint, fate] of [
   });
 
 const nginxWith = (data: Record<string, string> = {}): KubeObject[] => [
-  ingressClass('nginx', {}, 'k8s.io/ingress-nginx'),
-  ...controllerWorkload('network/nginx', 'controller', ['/nginx-ingress-controller', '--configmap=network/nginx']),
-  Object.assign({ data }, { kind: 'ConfigMap', metadata: { namespace: 'network', name: 'nginx' } }),
+  ...nginxController(data),
   ingressAt('wiki', 'wiki.example/', { 'allowlist-source-range': '10.0.0.0/8' }, { className: 'nginx' }),
 ];
 for (const [annotations, path, fate] of [
   [{ 'proxy-body-size': '8m' }, '/setup', 'open'],
   [{ 'proxy-body-size': '8 MB' }, '/setup', 'closed, unknown'],
   [{ 'configuration-snippet': 'more_set_headers "A: b";' }, '/setup', 'closed, unknown'],
-  [{}, '/setup.php', 'closed, unknown'],
+  [{}, '/setup.php', 'open'],
+  [{}, '/setup;php', 'closed, unknown'],
 ] as const)
   test(`under ingress-nginx, ${path} with ${JSON.stringify(annotations)} beside an allowlist is ${fate}`, (t) =>
     t.is(fateOf([...nginxWith(), setupIngress(annotations, 'nginx', path)]), fate));
@@ -138,4 +137,5 @@ test('under ingress-nginx, a hole is closed if the settings refuse further annot
   t.is(fateOf([...nginxWith({ 'annotations-risk-level': 'Low' }), setup]), 'closed, unknown');
   t.is(fateOf([...nginxWith({ 'annotation-value-word-blocklist': '/' }), setup]), 'closed, unknown');
   t.is(fateOf([...nginxWith({ 'annotations-risk-level': 'Critical' }), setup]), 'open');
+  t.is(fateOf([...nginxWith({ 'client-body-timeout': '120' }), setup]), 'open, unknown');
 });

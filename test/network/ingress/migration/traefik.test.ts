@@ -146,7 +146,8 @@ test('a protection that has no translation can be replaced by hand', (t) => {
     site('a', 'a.example/', using('headers'), { 'auth-url': 'https://login.example/' }),
     middleware('headers', { plugin: {} }),
   ];
-  t.is(verdicts(objects, WRITTEN), 'changed');
+  t.is(verdicts(objects, WRITTEN), 'unknown');
+  t.regex(reasons(objects, WRITTEN), /whether its own annotations admit the same clients/);
 });
 
 test('client certificates of the default TLSOption are exposed, though no site names it', (t) => {
@@ -155,7 +156,10 @@ test('client certificates of the default TLSOption are exposed, though no site n
   });
   const objects = [site('a', 'a.example/'), option, secretOf('web/ca', { 'ca.crt': '-----BEGIN CERTIFICATE-----' })];
   t.is(verdicts(objects), 'exposed');
-  t.regex(reasons(objects, WRITTEN), /^a client without a certificate gets 400/);
+  t.regex(
+    reasons(objects, WRITTEN),
+    /^http:\S+ is refused without a client certificate.*\na client without a certificate gets 400/,
+  );
 });
 
 test('an entry point to which no Service leads is private, whatever its name', (t) => {
