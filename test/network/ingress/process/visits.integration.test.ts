@@ -225,7 +225,8 @@ test('a visitor who is redirected back and forth counts as failed', async (t) =>
   t.like(await ask({ of: 'answers', namespace: 'default' }), [{ tallies: [{ status: 508, count: 1 }] }]);
 });
 
-test('a visit gets to the Pod that its order names', async (t) => {
+// Serial, since the proxy skips a Pod that is slow to connect, and all tests here share one event loop.
+test.serial('a visit gets to the Pod that its order names', async (t) => {
   const ports = await Promise.all([200, 500, 200].map((code) => pod(t, status(code))));
   const { ask, order } = await visited(t, status(200), [{}], { pools: { web: poolOf(ports) } });
   for (let count = 0; count < 3; count += 1)
