@@ -2,9 +2,12 @@
 import { Fault } from '#src/base/fault.ts';
 import type { PodFaultTools } from '#src/base/ports/pod-fault-tools.ts';
 import { isContainerProcess } from '../engines/container-processes.ts';
-import { listProcessTrees, stopProcesses } from '../engines/process-trees.ts';
-import { signalUnlessGone } from '../system/process-identity.ts';
+import { inThawOrder, stopProcesses, thawProcesses } from '../engines/freezer.ts';
+import { listProcessTrees } from '../engines/process-trees.ts';
 import { applyUntilUndone } from './undo-shell.ts';
+
+/** It blocks the node, so it is well below an election timeout. */
+const PARENTS_WAIT_MS_MAX = 500;
 
 export const freezeContainers: PodFaultTools['freeze'] = async (containers, then) => {
   if (containers.some(({ id, pid, isIsolated }) => isIsolated && !isContainerProcess(pid, id)))
@@ -17,11 +20,11 @@ export const freezeContainers: PodFaultTools['freeze'] = async (containers, then
   try {
     const leaders = containers.map(({ pid }) => pid);
     const containerIds = containers.flatMap(({ id, isIsolated }) => (isIsolated ? [id] : []));
-    stopProcesses(() => listProcessTrees({ leaders, containerIds, networkHolders: [] }), stopped);
-    const undo = await applyUntilUndone({ apply: ':', undo: signalAll(then) }, [...stopped].map(String));
+    stopProcesses(() => listProcessTrees({ leaders, containerIds, networkHolders: [] }), stopped, PARENTS_WAIT_MS_MAX);
+    const undo = await applyUntilUndone({ apply: ':', undo: signalAll(then) }, inThawOrder(stopped).map(String));
     return { end: () => undo().then(() => stopped.size) };
   } catch (error) {
-    for (const pid of stopped) signalUnlessGone(pid, 'SIGCONT');
+    thawProcesses(stopped);
     throw error;
   }
 };

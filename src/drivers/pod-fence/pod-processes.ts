@@ -1,10 +1,8 @@
-/**
- * Freezes, thaws and kills the processes of Pods by signals. The cgroup freezer would not do: the process runtime has no
- * cgroups, and with cgroups v1 a frozen process cannot be killed.
- */
+/** Freezes, thaws and kills the processes of Pods. */
 import { join } from 'node:path';
 import type { PodProcesses } from '#src/base/ports/pod-fence.ts';
-import { listProcessTrees, type ProcessRoots, stopProcesses } from '../engines/process-trees.ts';
+import { stopProcesses, thawProcesses } from '../engines/freezer.ts';
+import { listProcessTrees, type ProcessRoots } from '../engines/process-trees.ts';
 import {
   type ContainerRecordFile,
   type SandboxRecordFile,
@@ -15,6 +13,9 @@ import { readJsonFile } from '../system/json-files.ts';
 import { isSameProcessAlive, signalUnlessGone } from '../system/process-identity.ts';
 import { PodContainerIndex } from './container-index.ts';
 import type { PodLeaseFiles } from './lease-files.ts';
+
+/** A tenth of the time that a freeze may take (src/volumes/fencing/pod-lease.ts). */
+const PARENTS_WAIT_MS_MAX = 100;
 
 export class LinuxPodProcesses implements PodProcesses {
   readonly #directory: string;
@@ -40,7 +41,7 @@ export class LinuxPodProcesses implements PodProcesses {
   freeze(pods: readonly string[]): void {
     for (const pod of pods) this.#frozen.add(pod);
     try {
-      stopProcesses(() => this.#list(pods), new Set());
+      stopProcesses(() => this.#list(pods), new Set(), PARENTS_WAIT_MS_MAX);
     } finally {
       for (const pod of pods) this.#files.markFrozen(pod);
     }
@@ -49,8 +50,7 @@ export class LinuxPodProcesses implements PodProcesses {
   thaw(pods: readonly string[]): string[] {
     const frozen = pods.filter((pod) => this.#frozen.has(pod) || this.#files.isMarkedFrozen(pod));
     this.#unmark(frozen);
-    // Children come first, so that no shell or supervisor finds its child stopped.
-    for (const pid of this.#list(frozen).toReversed()) signalUnlessGone(pid, 'SIGCONT');
+    thawProcesses(this.#list(frozen));
     return frozen;
   }
 
