@@ -14,7 +14,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import { requestedContainerName } from './pod-logs.ts';
 import { booleanQueryParam } from './query.ts';
-import { createStreamIdleTimer, waitForClientDrain } from './stream-socket.ts';
+import { createStreamIdleTimer, sendOnChannel, waitForClientDrain } from './stream-socket.ts';
 
 /** The protocol version that can close stdin (KEP-4006). */
 export const EXEC_PROTOCOL_V5 = 'v5.channel.k8s.io';
@@ -156,7 +156,11 @@ async function relayOut(
       const chunk = await stream.read();
       if (chunk === undefined || at.closed.value) break;
       at.touch();
-      for (const message of reader.push(chunk)) socket.send(message[0] === 3 ? outcome(message, at.protocol) : message);
+      for (const message of reader.push(chunk)) {
+        // Clients parse the outcome from a single message.
+        if (message[0] === 3) socket.send(outcome(message, at.protocol));
+        else sendOnChannel(socket, message[0]!, message.subarray(1));
+      }
       await waitForClientDrain(at.clock, socket, () => at.closed.value);
     }
     if (!at.closed.value) socket.close(1000, '');

@@ -11,7 +11,7 @@ import { badRequest } from '#src/server/registry/refusals.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { openKubeletStream } from './kubelet-stream.ts';
-import { createStreamIdleTimer, waitForClientDrain } from './stream-socket.ts';
+import { createStreamIdleTimer, sendOnChannel, waitForClientDrain } from './stream-socket.ts';
 
 export const PORT_FORWARD_PROTOCOL = 'portforward.k8s.io';
 export const PORT_FORWARD_TUNNEL_PROTOCOL = `SPDY/3.1+${PORT_FORWARD_PROTOCOL}`;
@@ -179,10 +179,7 @@ export async function forwardPortsOverWebSocket(
   const send = async (channel: number, bytes: Uint8Array): Promise<void> => {
     if (gone) return;
     idle.touch();
-    const message = new Uint8Array(bytes.length + 1);
-    message[0] = channel;
-    message.set(bytes, 1);
-    socket.send(message);
+    sendOnChannel(socket, channel, bytes);
     await waitForClientDrain(clock, socket, () => gone);
   };
   const inputs = ports.map((port, i) => startChannel(target, { port, channel: 2 * i, send }));

@@ -9,6 +9,27 @@ export const STREAM_IDLE_MS = 4 * 60 * 60 * 1000;
 /** The number of bytes unread by a client at which sending pauses, and the interval at which this is checked again. */
 export const CLIENT_BUFFERED_BYTES_MAX = 1024 * 1024;
 const CLIENT_POLL_MS = 10;
+/**
+ * Kubernetes copies streams with Go's `io.Copy`, so no message carries more than this. Clients rely on that: Python's kr8s
+ * drops the connection at a message of over 64 KiB.
+ */
+const MESSAGE_PAYLOAD_BYTES_MAX = 32 * 1024;
+
+/** Splits bytes of a stream into the payloads of WebSocket messages. No bytes give one empty payload. */
+export function splitStreamPayload(bytes: Uint8Array): Uint8Array[] {
+  return Array.from({ length: Math.max(1, Math.ceil(bytes.length / MESSAGE_PAYLOAD_BYTES_MAX)) }, (_, at) =>
+    bytes.subarray(at * MESSAGE_PAYLOAD_BYTES_MAX, (at + 1) * MESSAGE_PAYLOAD_BYTES_MAX),
+  );
+}
+
+export function sendOnChannel(socket: HttpWebSocket, channel: number, bytes: Uint8Array): void {
+  for (const payload of splitStreamPayload(bytes)) {
+    const message = new Uint8Array(payload.length + 1);
+    message[0] = channel;
+    message.set(payload, 1);
+    socket.send(message);
+  }
+}
 
 /** Calls back once when `touch` was not called for STREAM_IDLE_MS. */
 export function createStreamIdleTimer(clock: Clock, onIdle: () => void): { touch: () => void; stop: () => void } {

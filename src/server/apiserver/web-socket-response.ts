@@ -8,7 +8,7 @@ import type { HttpHeaders, HttpResponse, HttpUpgrade, HttpWebSocket } from '#src
 import { joinBytePieces } from './list-response.ts';
 import { PROTOBUF_WATCH_TYPE } from './protobuf-response.ts';
 import { negotiateWebSocket, splitHeaderList } from './stream-negotiation.ts';
-import { CLIENT_BUFFERED_BYTES_MAX, waitForClientDrain } from './stream-socket.ts';
+import { CLIENT_BUFFERED_BYTES_MAX, splitStreamPayload, waitForClientDrain } from './stream-socket.ts';
 
 const BASE64_LOG = 'base64.binary.k8s.io';
 const LOG_PROTOCOLS = ['binary.k8s.io', BASE64_LOG];
@@ -35,10 +35,12 @@ export function negotiateWebSocketFraming(
     return protocol === undefined ? {} : { protocol };
   }
   const protocol = negotiateWebSocket(request.headers, LOG_PROTOCOLS);
-  const cut: ToMessages =
-    protocol === BASE64_LOG
-      ? (chunk) => [{ bytes: new TextEncoder().encode(chunk.toBase64()), text: true }]
-      : (chunk) => [{ bytes: chunk, text: false }];
+  const cut: ToMessages = (chunk) =>
+    splitStreamPayload(chunk).map((bytes) =>
+      protocol === BASE64_LOG
+        ? { bytes: new TextEncoder().encode(bytes.toBase64()), text: true }
+        : { bytes, text: false },
+    );
   return protocol === undefined ? { cut } : { protocol, cut };
 }
 

@@ -156,6 +156,49 @@ test('port-forward works over a WebSocket without a subprotocol, and with base64
   t.is(await forwarded(['v4.base64.channel.k8s.io'], `0${btoa('hi')}`, base64), 'hi');
 });
 
+/** Python's kr8s has this limit. */
+const SMALL_MESSAGES = { maxPayload: 64 * 1024 };
+const LARGE = 'x'.repeat(1 << 20);
+
+for (const [protocol, decode] of [
+  ['v4.channel.k8s.io', binary],
+  ['v4.base64.channel.k8s.io', base64],
+] as const) {
+  test(`a client that takes 64 KiB at once gets a large download through port-forward with ${protocol}`, async (t) => {
+    const nodes = await twoNodes(t);
+    const port = await listen(t, (server) => server.on('connection', (socket) => socket.end(LARGE)));
+    const forward = await open(nodes, `${PODS}/p/portforward?ports=${port}`, [protocol], SMALL_MESSAGES);
+    t.is(await forward.closed, 1000);
+    t.true(byChannel(forward, decode).get(0)?.slice(2) === LARGE);
+  });
+
+  test(`a client that takes 64 KiB at once gets a large output of exec with ${protocol}`, async (t) => {
+    const command = ['dd', 'if=/dev/zero', `bs=${LARGE.length}`, 'count=1'].map((word) => `command=${word}`).join('&');
+    const exec = await open(await twoNodes(t), `${PODS}/p/exec?${command}&stdout=1`, [protocol], SMALL_MESSAGES);
+    t.is(await exec.closed, 1000);
+    t.is(byChannel(exec, decode).get(1)?.length, LARGE.length);
+  });
+}
+
+test('a client that takes 64 KiB at once gets a long line from attach and from the log', async (t) => {
+  const nodes = await twoNodes(t, {});
+  const line = `${LARGE.slice(0, 200_000)}\n`;
+  const attached = await open(nodes, `${PODS}/p/attach?stdin=1&stdout=1`, ['v4.channel.k8s.io'], SMALL_MESSAGES);
+  attached.socket.send(Buffer.from(`\0${line}`));
+  while (attached.socket.readyState === WebSocket.OPEN && !attached.messages.at(-1)?.text.endsWith('\n'))
+    await Promise.race([attached.count(attached.messages.length + 1), attached.closed]);
+  attached.socket.close();
+  t.true(byChannel(attached, binary).get(1) === `heard ${line}`);
+  for (const [protocol, decode] of [
+    ['binary.k8s.io', String],
+    ['base64.binary.k8s.io', atob],
+  ] as const) {
+    const log = await open(nodes, `${PODS}/p/log`, [protocol], SMALL_MESSAGES);
+    t.is(await log.closed, 1000);
+    t.true(log.messages.map(({ text }) => decode(text)).join('') === `heard ${line}`);
+  }
+});
+
 async function tokenOf(nodes: TwoNodes): Promise<string> {
   await post(nodes, 'serviceaccounts', { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'page' } });
   const request = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', spec: {} };
