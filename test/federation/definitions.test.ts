@@ -75,7 +75,7 @@ const PROPAGATION: [title: string, spec: object, refusal: string][] = [
     ),
     '',
   ],
-  ['no selector', { resourceSelectors: [] }, 'spec.resourceSelectors in body should have at least 1 items'],
+  ['no selector', { resourceSelectors: [] }, 'spec.resourceSelectors: Too few: 0: must have at least 1 item'],
   [
     'two forms of affinity',
     placed({ clusterAffinity: {}, clusterAffinities: [] }),

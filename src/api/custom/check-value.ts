@@ -121,7 +121,7 @@ function checkItems(here: Here, schema: JsonSchema, value: readonly unknown[], o
     causes.tooMany(path, value.length, schema.maxItems);
   }
   if (schema.minItems !== undefined && value.length < schema.minItems) {
-    causes.invalid(path, value, `${path} in body should have at least ${schema.minItems} items`);
+    causes.tooFew(path, value.length, schema.minItems);
   }
   checkDistinct(here, schema, value);
   const { items } = schema;
@@ -164,7 +164,7 @@ function checkMembers(here: Here, schema: JsonSchema, value: JsonObjectValue, ol
     causes.tooMany(path, count, schema.maxProperties);
   }
   if (schema.minProperties !== undefined && count < schema.minProperties) {
-    causes.invalid(path, value, `${path} in body should have at least ${schema.minProperties} properties`);
+    causes.tooFew(path, count, schema.minProperties);
   }
   if (isEmbeddedResource(schema)) checkEmbedded(here, value);
   for (const [key, member] of Object.entries(value)) {

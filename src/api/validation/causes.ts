@@ -64,6 +64,11 @@ export class ValidationCauses {
     this.#add('FieldValueTooMany', field, `Too many: ${count}: must have at most ${countMax} items`, true);
   }
 
+  tooFew(field: string, count: number, countMin: number): void {
+    const detail = `must have at least ${countMin} item${countMin === 1 ? '' : 's'}`;
+    this.#add('FieldValueTooFew', field, `Too few: ${count}: ${detail}`, true);
+  }
+
   notFound(field: string, value: unknown): void {
     this.#add('FieldValueNotFound', field, `Not found: ${shown(value)}`);
   }

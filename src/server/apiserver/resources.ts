@@ -260,7 +260,12 @@ async function answerBindings(call: Call): Promise<void> {
   const name = object.metadata?.name ?? '';
   if (name === '') throw badRequest('name is required');
   const answer = await verbs.write(bindingOf(object, { namespace: route.namespace, name }), options);
-  exchange.sendJson(201, successStatus(undefined, 201), { warnings: [...warnings, ...answer.warnings] });
+  sendCreatedStatus(call, answer, warnings);
+}
+
+function sendCreatedStatus({ exchange }: Call, answer: RegistryWriteResult, warnings: readonly string[]): void {
+  const status = successStatus(undefined, 201, answer.object.metadata.resourceVersion);
+  exchange.sendJson(201, status, { warnings: [...warnings, ...answer.warnings] });
 }
 
 /** Builds the write that binds the named Pod from a Binding. @throws ApiError 400. */
@@ -349,10 +354,14 @@ function answerDelete(call: Call, presenter: ResponsePresenter, answer: Registry
     exchange.sendJson(200, presentSingleObject(presenter, answer.object), { warnings: answer.warnings });
     return;
   }
-  const { name = '', uid = '' } = answer.object.metadata;
+  const { name = '', uid = '', resourceVersion } = answer.object.metadata;
   exchange.sendJson(
     200,
-    successStatus({ name, ...(kind.group === '' ? {} : { group: kind.group }), kind: kind.resource, uid }, 200),
+    successStatus(
+      { name, ...(kind.group === '' ? {} : { group: kind.group }), kind: kind.resource, uid },
+      200,
+      resourceVersion,
+    ),
     { warnings: answer.warnings },
   );
 }
@@ -420,15 +429,14 @@ async function answerAction(call: Call, subresource: Subresource, place: ApiWrit
     options.fieldValidation,
   );
   if (subresource.name === 'binding') {
-    warnings.push(...(await verbs.write(bindingOf(object, place), options)).warnings);
+    sendCreatedStatus(call, await verbs.write(bindingOf(object, place), options), warnings);
   } else {
     const dryRun =
       isDryRun((object as EvictionRequestBody).deleteOptions?.dryRun ?? [], 'DeleteOptions') || options.dryRun === true;
     const { namespace, name } = place;
     const evict = { verb: 'evict' as const, namespace, name, eviction: object };
-    warnings.push(...(await verbs.write(evict, { ...options, dryRun })).warnings);
+    sendCreatedStatus(call, await verbs.write(evict, { ...options, dryRun }), warnings);
   }
-  exchange.sendJson(201, successStatus(undefined, 201), { warnings });
 }
 
 /** Serves a TokenRequest. The response is the request itself, with the token in its status. */

@@ -5,7 +5,7 @@ import { errorMessageOf, isFault } from '#src/base/fault.ts';
 export interface ApiStatusBody {
   apiVersion: 'v1';
   kind: 'Status';
-  metadata: { continue?: string };
+  metadata: { continue?: string; resourceVersion?: string };
   status: 'Success' | 'Failure';
   message?: string;
   reason?: string;
@@ -34,12 +34,16 @@ function named(details: StatusDetails): StatusDetails {
   return Object.fromEntries(Object.entries(details).filter(([, value]) => value !== ''));
 }
 
-/** Returns the Status for a delete that removed the object immediately. */
-export function successStatus(details: StatusDetails | undefined, code: number): ApiStatusBody {
+/** Returns the Status for a removal, a binding or an eviction. Its version tells a client when its cache has the write (KEP-5647). */
+export function successStatus(
+  details: StatusDetails | undefined,
+  code: number,
+  resourceVersion?: string,
+): ApiStatusBody {
   return {
     kind: 'Status',
     apiVersion: 'v1',
-    metadata: {},
+    metadata: resourceVersion === undefined ? {} : { resourceVersion },
     status: 'Success',
     ...(details === undefined ? {} : { details }),
     code,

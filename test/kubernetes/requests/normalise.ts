@@ -42,6 +42,8 @@ function normalise(value: Json, namespace: string, key = ''): Json {
   if (copy.annotations?.[REVISION]) delete copy.annotations[REVISION];
   if (value.annotations?.[REVISION] && Object.keys(copy.annotations).length === 0) delete copy.annotations;
   if (typeof value.token === 'string' && value.expirationTimestamp) copy.token = '<token>';
+  // Only since 1.38, which is newer than the real server, does a Status of success have a version.
+  if (value.kind === 'Status' && value.status === 'Success') delete copy.metadata?.resourceVersion;
   if (value.singularName !== undefined) copy.verbs?.sort();
   if (value['ca.crt']) copy['ca.crt'] = '<certificate>';
   return copy;

@@ -545,6 +545,34 @@ test('the API server serves health, version, discovery and OpenAPI, and health n
   t.is((await f.ask({ url: '/openapi/v3' })).status, 200);
 });
 
+test('the Status of a binding, an eviction and a delete has the resourceVersion of that write', async (t) => {
+  const f = await serverFixture();
+  for (const name of ['p', 'q']) await f.ask({ method: 'POST', url: PODS, body: pod(name) });
+  await f.ask({ method: 'POST', url: CONFIGMAPS, body: { metadata: { name: 'a' } } });
+  const binding = (name: string) => ({ metadata: { name }, target: { kind: 'Node', name: 'n1' } });
+  for (const request of [
+    { method: 'POST', url: `${PODS}/p/binding`, body: binding('p') },
+    { method: 'POST', url: '/api/v1/namespaces/default/bindings', body: binding('q') },
+    { method: 'POST', url: `${PODS}/p/eviction`, body: { metadata: { name: 'p' } } },
+    { method: 'DELETE', url: `${CONFIGMAPS}/a` },
+  ]) {
+    const { json } = await f.ask(request);
+    const { resourceVersion } = ((await f.ask({ url: PODS })).json as { metadata: { resourceVersion: string } })
+      .metadata;
+    t.like(json, { status: 'Success', metadata: { resourceVersion } }, request.url);
+  }
+});
+
+test("clearing a Node's Pod ranges is refused with another message than changing them", async (t) => {
+  const f = await serverFixture();
+  const url = '/api/v1/nodes';
+  const node = (podCIDRs: string[]) => ({ metadata: { name: 'ranged' }, spec: { podCIDRs } });
+  const put = async (ranges: string[]) => await f.ask({ method: 'PUT', url: `${url}/ranged`, body: node(ranges) });
+  await f.ask({ method: 'POST', url, body: node(['10.1.0.0/24']) });
+  isStatus(t, await put([]), 422, 'Invalid', /spec.podCIDRs: Invalid value: null: field cannot be cleared once set/);
+  isStatus(t, await put(['10.2.0.0/24']), 422, 'Invalid', /may not change podCIDR/);
+});
+
 test('a Pod is bound and evicted through its subresources', async (t) => {
   const f = await serverFixture();
   await f.ask({ method: 'POST', url: PODS, body: pod('p') });

@@ -81,7 +81,8 @@ function validateNodeUpdate(causes: ValidationCauses, updated: Node, current: No
   // Only the Node's first Pod CIDR is immutable. The CIDR of the second IP family depends on a node setting and may
   // change, since a Pod's primary address does not depend on it.
   if (before !== undefined && updated.spec?.podCIDRs?.[0] !== before) {
-    causes.forbidden('spec.podCIDRs', 'node updates may not change podCIDR except from "" to valid');
+    if (!updated.spec?.podCIDRs?.length) causes.invalid('spec.podCIDRs', null, 'field cannot be cleared once set');
+    else causes.forbidden('spec.podCIDRs', 'node updates may not change podCIDR except from "" to valid');
   }
   const provider = current.spec?.providerID;
   if (provider && updated.spec?.providerID !== provider) {
