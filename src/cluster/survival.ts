@@ -145,6 +145,16 @@ function doubtOf({ self, voters }: LeaderStatus, reasons: ReadonlyMap<string, Vo
   return 2 * silent.length >= voters.length ? `, or it is ${self} that is cut off` : '';
 }
 
+/** Whether the cluster would still write without this voter. Without the leader, the others must also hold an election. */
+export function keepsQuorumWithout(
+  voter: string,
+  leader: LeaderStatus,
+  reasons: ReadonlyMap<string, VoterUnavailableReason>,
+): boolean {
+  const after = new Map(reasons).set(voter, 'silent');
+  return tolerableVoterLosses(leader, voter === leader.self ? after : writeBlockingReasons(leader, after)) >= 0;
+}
+
 /** Returns how many more voters can fail. A negative result means that fewer than a majority are healthy. */
 export function tolerableVoterLosses(
   leader: LeaderStatus,

@@ -278,6 +278,8 @@ export interface MembersResponse {
   survival: string | null;
   /** For each member, the failures that the cluster would still survive after losing that member. */
   ifLost?: Record<string, string>;
+  /** The voters whose loss would leave a quorum. Absent without a leader, or with one of an earlier release. */
+  dispensable?: string[];
 }
 
 /** The revisions at which lists can still be read (`resourceVersionMatch=Exact`), for the dashboard's 'Time' page. */

@@ -4,13 +4,14 @@ import type { DashboardOptions } from '#src/dashboard/dashboard.ts';
 import { openSurvey, type SurveyedCluster } from './diagnoses.ts';
 import type { NotificationStore } from './notifications/store.ts';
 import { summarizeApplications } from './why/applications.ts';
-import { explainNodeLosses } from './why/node-loss.ts';
+import { explainNodeLosses, type VoterHealth } from './why/node-loss.ts';
 
 export function createClusterOutlook(
   options: SurveyedCluster & {
     notifications: Pick<NotificationStore, 'settings'>;
     /** The node names of the voters. */
     voters: () => string[];
+    voterHealth: () => Promise<VoterHealth>;
   },
 ): Required<Pick<DashboardOptions, 'applications' | 'losses'>> {
   return {
@@ -22,7 +23,7 @@ export function createClusterOutlook(
     },
     async losses(identity) {
       const { sources, clients } = await openSurvey(options, { identity });
-      const effects = await explainNodeLosses(sources, options.voters());
+      const effects = await explainNodeLosses(sources, options.voters(), await options.voterHealth());
       const hidden = clients.hidden();
       if (hidden.length > 0) throw new ApiError(403, 'Forbidden', `you may not list all ${hidden.join(' and ')}`);
       return effects;

@@ -9,6 +9,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import {
   describeCurrentFaultTolerance,
   findUnavailableVoters,
+  keepsQuorumWithout,
   type MemberSelfReport,
   type VoterUnavailableReason,
 } from '#src/cluster/survival.ts';
@@ -46,6 +47,8 @@ export interface ClusterOverview {
    * send it.
    */
   ifLost?: Record<string, string>;
+  /** The voters whose loss would leave a quorum. Absent without a leader, or with one of an earlier release. */
+  dispensable?: string[];
 }
 
 /** Requests a member's status. Faults: those of the wire. */
@@ -110,7 +113,9 @@ export function createClusterOverview(options: {
     const without = (id: string): string =>
       describeCurrentFaultTolerance(now, new Map([...troubles, [id, 'silent']]), held);
     const ifLost = Object.fromEntries(now.voters.map((id) => [id, without(id)]));
-    return { by: self, nodes, silent, older, survival: describeCurrentFaultTolerance(now, troubles, held), ifLost };
+    const dispensable = now.voters.filter((id) => keepsQuorumWithout(id, now, troubles));
+    const survival = describeCurrentFaultTolerance(now, troubles, held);
+    return { by: self, nodes, silent, older, survival, ifLost, dispensable };
   }
 
   wire.onRequest(STATUS_METHOD, () => Promise.resolve(status()));

@@ -33,8 +33,9 @@ test.serial(
     const leader = stage.leader?.name ?? '';
     const [dead = '', asked = ''] = stage.followers;
     for (const name of ['n1', 'n2', 'n3']) {
-      const { by, nodes, survival } = await overviewOf(stage, name);
+      const { by, nodes, survival, dispensable } = await overviewOf(stage, name);
       t.is(by, leader);
+      t.deepEqual(dispensable?.toSorted(), ['n1', 'n2', 'n3']);
       t.deepEqual(nodes.map((node) => node.name).toSorted(), ['n1', 'n2', 'n3']);
       t.is(survival, '3 voters: survives the loss of 1');
     }
@@ -42,6 +43,7 @@ test.serial(
     const after = `3 voters, ${dead} does not answer: survives no further loss until ${dead} is back`;
     const now = await overviewOf(stage, asked);
     t.is(now.survival, after, 'at once');
+    t.deepEqual(now.dispensable, [dead]);
     t.deepEqual(Object.keys(now.silent), [dead]);
     const { nodes } = (await stage.call(asked, 'GET', '/cluster/v1/examination')).body as DoctorReport;
     t.deepEqual(Object.keys(nodes).toSorted(), ['n1', 'n2', 'n3']);

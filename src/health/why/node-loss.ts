@@ -27,8 +27,19 @@ const STUCK_MAX = 20;
 
 type Sources = Pick<ExplanationSources, 'client' | 'copies' | 'observe'>;
 
+/** What consensus knows at once, by node name. A dead server's Node stays Ready for a while, and for good without a quorum. */
+export interface VoterHealth {
+  silent: readonly string[];
+  /** The voters whose loss would leave a quorum, if the leader has told. */
+  dispensable?: readonly string[] | undefined;
+}
+
 /** Explains the loss of each voter. @throws ApiError 403. */
-export async function explainNodeLosses(sources: Sources, voters: readonly string[]): Promise<NodeLossEffect[]> {
+export async function explainNodeLosses(
+  sources: Sources,
+  voters: readonly string[],
+  { silent, dispensable }: VoterHealth = { silent: [] },
+): Promise<NodeLossEffect[]> {
   const look = createExplainerObjectReader(sources.client);
   const index = async <T extends KubeObject>(type: string): Promise<Map<string, T>> =>
     new Map(
@@ -44,13 +55,15 @@ export async function explainNodeLosses(sources: Sources, voters: readonly strin
     storageClass: (name) => classes.get(`/${name}`),
   };
   const nodes = await look.list<Node>('nodes', '');
-  const ready = nodes.filter(isNodeReadyAndReachable);
+  const ready = nodes.filter((node) => isNodeReadyAndReachable(node) && !silent.includes(node.metadata.name ?? ''));
   const pods = (await look.list<Pod>('pods', '')).filter(isPodActive);
   const namespaces = await look.list('namespaces', '');
   const effects: NodeLossEffect[] = [];
   for (const lost of voters) {
     const left = ready.filter(({ metadata }) => metadata.name !== lost);
-    const hasMajority = left.filter(({ metadata }) => voters.includes(metadata.name ?? '')).length > voters.length / 2;
+    const hasMajority =
+      dispensable?.includes(lost) ??
+      left.filter(({ metadata }) => voters.includes(metadata.name ?? '')).length > voters.length / 2;
     const snapshot = new SchedulerSnapshot({ storage });
     for (const { metadata } of namespaces) snapshot.setNamespace(metadata?.name ?? '', metadata?.labels ?? {});
     for (const node of left) snapshot.setNode(node);

@@ -315,6 +315,11 @@ function dashboardOf(
       live,
       notifications: new NotificationStore(context.clientOf('system:apiserver', 'system:masters')),
       voters: () => replica.members.status().voters.map((member) => nodeNameOfMember(member)),
+      async voterHealth() {
+        const { silent, dispensable } = await members();
+        const nameOf = (member: string): string => nodeNameOfMember(member);
+        return { silent: Object.keys(silent).map(nameOf), dispensable: dispensable?.map(nameOf) };
+      },
     }),
     find: createObjectSearch({ registry, clock, view: () => replica.store }),
     namespaces: (identity, listed) =>

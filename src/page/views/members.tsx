@@ -25,7 +25,7 @@ export function MembersView(): JSX.Element {
       </NoticeBox>
     );
   if (value === undefined) return problem === '' ? <p class="opening">Loading …</p> : <NoticeBox>{problem}</NoticeBox>;
-  const { nodes, silent, survival, ifLost = {} } = value;
+  const { nodes, silent, survival, ifLost = {}, dispensable } = value;
   const own = nodes.find(({ name }) => name === value.by) ?? nodes[0];
   const leader = own?.replica.leader;
   const seen = nodes.toSorted((a, b) => (a.name < b.name ? -1 : 1));
@@ -52,9 +52,10 @@ export function MembersView(): JSX.Element {
               <div key={name}>
                 <dt>{name}</dt>
                 <dd>
-                  {name === leader && nodes.length > 1 && (
+                  {name === leader && dispensable?.includes(name) && (
                     <>Another voter would lead after about {electionText(nodes, name)}; writes wait until then. </>
                   )}
+                  {dispensable?.includes(name) === false && 'The cluster would lose its quorum. '}
                   {name in silent ? 'Currently unreachable.' : sentence(then)}{' '}
                   <LossEffect effect={losses.value?.find(({ node }) => node === name)} />
                 </dd>

@@ -98,10 +98,13 @@ const FAILOVER = fileURLToPath(new URL('../../compat/clients/client-node-failove
 export async function loseLeader(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/members');
   await page.getByText('is the leader').first().waitFor();
+  await page.getByText('Another voter would lead').waitFor();
   const client = await lab.exec(process.execPath, FAILOVER, lab.data);
   t.regex(client.stdout, /^ok .*\n$/, client.stdout + client.stderr);
   await page.locator('main').getByText('Unreachable').first().waitFor();
   await page.locator('main').getByText('is the leader').first().waitFor();
+  await page.getByText('The cluster would lose its quorum').first().waitFor();
+  t.is(await page.getByText('Another voter would lead').count(), 0);
   await eventually('a write under the new leader', SOON_MS, async () => {
     const { code } = await lab.kubectl('annotate', 'configmap', 'notes', 'seen=yes', '--overwrite');
     return code === 0;

@@ -154,6 +154,12 @@ for (const [title, setup, stuckPods, why = /^$/] of LOSSES)
     t.like(other, { node: 'n2', pods: 0 });
   });
 
+test('no Pod would move if consensus misses a voter whose Node is still Ready', async (t) => {
+  t.like(await explainNodeLosses(cluster({}), NODES, { silent: [], dispensable: NODES }), [{ pods: 1, stuckPods: 0 }]);
+  for (const health of [{ silent: ['n3'] }, { silent: [], dispensable: ['n3'] }])
+    t.regex((await explainNodeLosses(cluster({}), NODES, health))[0]?.stuck[0]?.why ?? '', /without a majority/);
+});
+
 test("an application shows its Pods, its data's copies and last backup, and whether anybody is told", async (t) => {
   const sources = cluster({ storage: 'behind', facts: { backedUpMs: new Map([['shop/db', NOW - 5]]) } });
   const summaryWith = async (settings: object) =>
