@@ -24,7 +24,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: npm ci
-      - uses: actions/download-artifact@v6
+      - uses: actions/download-artifact@v7
         with: { pattern: 'shard-*', path: shards }
       - run: npx kontiki lab compare experiment.yaml --merge shards --html report.html
       - if: always()
