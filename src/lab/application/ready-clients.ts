@@ -9,6 +9,8 @@ export interface ReadyClient {
   valuesFromEnv: Record<string, string[]>;
   /** The variable without which the official image refuses its first start. */
   passwordEnv?: string;
+  /** The usual data folder of earlier images, which later ones use only if this variable names it. */
+  formerFolder?: { path: string; env: string };
 }
 
 export const READY_CLIENTS = {
@@ -17,6 +19,7 @@ export const READY_CLIENTS = {
     isInServerImage: true,
     valuesFromEnv: { LOGIN: ['POSTGRES_USER'], PASSWORD: ['POSTGRES_PASSWORD'] },
     passwordEnv: 'POSTGRES_PASSWORD',
+    formerFolder: { path: '/var/lib/postgresql/data', env: 'PGDATA' },
   },
   mysql: {
     servers: /^(mysql|mariadb|percona|percona-server)$/,

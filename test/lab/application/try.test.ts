@@ -39,6 +39,14 @@ test("the image's name chooses the client, which shares its login with the serve
   });
 });
 
+test('PostgreSQL 18 is told to use the folder of earlier releases, if that is the one given', async (t) => {
+  const folderIn = async (line: string) =>
+    (await write(folderOf(t), line)).container?.env?.find(({ name }) => name === 'PGDATA')?.value;
+  t.is(await folderIn('postgres:18 /var/lib/postgresql/data'), '/var/lib/postgresql/data');
+  t.is(await folderIn('postgres:18 /var/lib/postgresql/data -e PGDATA=/mine'), '/mine');
+  t.is(await folderIn('postgres:18 /var/lib/postgresql'), undefined);
+});
+
 test('own commands run in the container, whose arguments stay as they were typed', async (t) => {
   t.like(await write(folderOf(t), 'mine /data --write w$N --read r --entrypoint sh -- --port yes 010 $(A) $A'), {
     client: { image: undefined, write: 'w$N' },

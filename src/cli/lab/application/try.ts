@@ -97,7 +97,7 @@ function readImageTrial(flags: ParsedFlags, args: string[]): ImageTrial {
     copiesFolder: 'copy-folder' in flags.values,
     args,
     entrypoint: readTextFlag(flags, 'entrypoint', '') || undefined,
-    ...(isOwn ? readOwnClient(flags) : readReadyClient(flags, image)),
+    ...(isOwn ? readOwnClient(flags) : readReadyClient(flags, { image, dataFolder })),
     crashStates: {
       writes: readIntegerFlag(flags, 'writes', 0, { min: 1, max: 10_000 }),
       states: readIntegerFlag(flags, 'states', 0, { min: 2, max: 100_000 }),
@@ -124,14 +124,17 @@ function readOwnClient(flags: ParsedFlags): TrialClient {
   };
 }
 
-function readReadyClient(flags: ParsedFlags, image: string): TrialClient {
+function readReadyClient(
+  flags: ParsedFlags,
+  { image, dataFolder }: Pick<ImageTrial, 'image' | 'dataFolder'>,
+): TrialClient {
   const usual = readyClientOf(image);
   const name = 'client' in flags.values ? readChoiceFlag(flags, 'client', 'http', READY_CLIENT_NAMES) : usual;
   if (name === undefined)
     throw new UsageError(
       `no client is known for ${image}; add --client with one of ${READY_CLIENT_NAMES.join(', ')}, or --write and --read`,
     );
-  const { isInServerImage, valuesFromEnv, passwordEnv }: ReadyClient = READY_CLIENTS[name];
+  const { isInServerImage, valuesFromEnv, passwordEnv, formerFolder }: ReadyClient = READY_CLIENTS[name];
   const client = parseDocument(readFileSync(new URL(`${name}.yaml`, CLIENTS), 'utf8'));
   const { values: defaults } = client.toJS() as { values: Record<string, unknown> };
   const settable = Object.keys(defaults).filter((key) => key !== 'HOST' && key !== 'PORT');
@@ -145,6 +148,7 @@ function readReadyClient(flags: ParsedFlags, image: string): TrialClient {
     if (value !== undefined) client.setIn(['values', key], value);
   }
   if (passwordEnv !== undefined) env[passwordEnv] ??= String(client.getIn(['values', 'PASSWORD']));
+  if (formerFolder?.path === dataFolder.replace(/\/$/, '')) env[formerFolder.env] ??= formerFolder.path;
   const clientImage = readTextFlag(flags, 'client-image', name === usual && isInServerImage ? image : '');
   if (clientImage !== '') client.setIn(['client', 'image'], clientImage);
   const port = readPort(flags, Number(defaults['PORT']));

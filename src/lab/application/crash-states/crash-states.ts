@@ -165,6 +165,7 @@ class CrashStatesPlayer {
         commits,
         writes,
         holdsFlushes: isTried && commits === firstCommits,
+        syncsFirstStart: this.#tools.skipsFirstStart === true,
       };
       const { record, ...clients } = await this.#record(plan);
       const lastNumber = this.#judge.lastNumber;

@@ -26,6 +26,8 @@ export interface RecordPlan {
   commits: JournalCommits;
   /** Whether flushes wait for the client's answer. One record of a run is enough for that. */
   holdsFlushes: boolean;
+  /** Whether all files become durable with the first acknowledged write. */
+  syncsFirstStart: boolean;
 }
 
 export class CrashRecorder {
@@ -87,7 +89,7 @@ export class CrashRecorder {
    */
   async #writeInTurn(
     record: CrashRecord,
-    { commits, holdsFlushes }: RecordPlan,
+    { commits, holdsFlushes, syncsFirstStart }: RecordPlan,
     pace: Pace,
   ): Promise<ClientCommandResult> {
     const isFirst = record.acknowledged.length === 0;
@@ -104,7 +106,7 @@ export class CrashRecorder {
     assert(firstOfTurn(next, record.acknowledged, this.#client.count) === next, 'invariant: % begins a turn', next);
     const results = await Promise.all(
       Array.from({ length: isFirst ? 1 : this.#client.count }, (_, at) =>
-        this.write(record, { client: at + 1, moreMs }),
+        this.write(record, { client: at + 1, moreMs, syncs: isFirst && syncsFirstStart }),
       ),
     );
     const stored = results.filter(({ isOk }) => isOk);
@@ -121,14 +123,22 @@ export class CrashRecorder {
     return stored[0] ?? results[0]!;
   }
 
-  /** Runs one write, and adds it to the record. */
-  async write(record: CrashRecord, { client = 1, moreMs = 0 } = {}): Promise<ClientCommandResult & { tookMs: number }> {
+  /**
+   * Runs one write, and adds it to the record. With `syncs`, all files are durable before its acknowledgement, and so in
+   * each later state. A sync before the write would not do: nothing but a stored number shows that a start is over, and a
+   * start script could still change a file after that sync.
+   */
+  async write(
+    record: CrashRecord,
+    { client = 1, moreMs = 0, syncs = false } = {},
+  ): Promise<ClientCommandResult & { tookMs: number }> {
     const n = this.#judge.takeNumber();
     await this.take(record, { type: 'attempt', n });
     const beganMs = this.#testbed.nowMs();
     const result = await this.#testbed.run('write', { n, client, timeoutMs: this.#client.timeoutMs + moreMs });
     const tookMs = this.#testbed.nowMs() - beganMs;
     this.#mistakes.judgeResult('write', result);
+    if (syncs && result.isOk) await this.#testbed.writeBack();
     await this.take(record, { type: result.isOk ? 'acknowledged' : 'failed', n });
     return { ...result, tookMs };
   }

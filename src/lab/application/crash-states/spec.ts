@@ -20,7 +20,7 @@ export interface CrashStatesSpec {
   records: { commits: JournalCommits; writes: number }[];
   /** Otherwise a short record goes on to the last write that did something new in an earlier one. */
   areWritesGiven: boolean;
-  /** Leaves out the states before the first acknowledged write. */
+  /** Leaves out the states before the first acknowledged write, and syncs all that is written until then. */
   skipsFirstStart: boolean;
   /** The most clusters that try states at once. Undefined leaves that to the machine and the application. */
   clusters: number | undefined;
@@ -57,16 +57,19 @@ export function readCrashStatesSpec(
     if (!isFault(error) || !(error.cause instanceof InvalidFieldError)) throw error;
     fields[error.cause.field as 'target' | 'namespace'].fail(error.cause.detail);
   }
+  const skipsFirstStart = firstStart.choice(['try', 'skip'], 'try') === 'skip';
+  // The write that ends a skipped first start is synced with it. Alone, it would let any program pass.
+  const writesMin = skipsFirstStart ? 2 : 1;
   return {
     target,
     namespace,
     container: container.isGiven ? container.text('') : undefined,
     records: readCommits(fields.commits).map((commits) => ({
       commits,
-      writes: givenWrites ?? defaultWritesOf(commits, client.count),
+      writes: Math.max(writesMin, givenWrites ?? defaultWritesOf(commits, client.count)),
     })),
     areWritesGiven: writes.isGiven,
-    skipsFirstStart: firstStart.choice(['try', 'skip'], 'try') === 'skip',
+    skipsFirstStart,
     clusters: clusters.isGiven ? clusters.number(1, { min: 1, max: CRASH_CLUSTERS_MAX, whole: true }) : undefined,
     statesMax: states.number(300, { min: 2, max: 100_000, whole: true }),
     damage: [...new Set(damage.items().map((item) => item.choice(DISK_DAMAGE_KINDS, 'flipped-bit')))],

@@ -251,6 +251,16 @@ test('nothing to tear leaves the good states a pass, and is named', async (t) =>
   t.deepEqual([outcome, checks.find(({ name }) => name === 'torn-sector')?.applied], ['passed', 0]);
 });
 
+test('the files of a first start count as synced only if it is skipped', async (t) => {
+  const model = { installsInPlace: true, leavesInstallationUnsynced: true } as const;
+  t.is((await play(t, model, 'firstStart: skip')).verdict.outcome, 'passed');
+  t.is((await play(t, model)).verdict.outcome, 'failed');
+});
+
+test('the write that ends a skipped first start is never the only one', (t) => {
+  t.like(read('target: app=db, writes: 1, firstStart: skip').crashStates?.records, [{ writes: 2 }]);
+});
+
 test('a verdict without the first start says so', async (t) => {
   t.deepEqual((await play(t, { installsInPlace: true }, 'firstStart: skip')).verdict.reasons, [
     'no bad state in all 3 crash states of 1 record after the first write',

@@ -19,6 +19,8 @@ export interface ModelStore {
   ignoresErrors?: true;
   /** Its first start writes two blocks, and it exits for ever if it finds only the first. */
   installsInPlace?: true;
+  /** It never syncs the second of those blocks. */
+  leavesInstallationUnsynced?: true;
   keepsNumbersElsewhere?: true;
   /** Changes what a read prints. `start` counts the starts of the Pod from 1. */
   print?: (numbers: number[], when: { start: number; sinceStartMs: number }) => string;
@@ -107,7 +109,7 @@ export function modelTestbed(
     notes: () => Promise.resolve([]),
     firstLogLines: () => Promise.resolve(['db | its first words']),
     hold: () => Promise.resolve(),
-    writeBack: () => Promise.resolve(),
+    writeBack: () => Promise.resolve(void (model.leavesInstallationUnsynced && put(2, 2) && flush())),
     instrumentFailure: () => Promise.resolve(model.instrumentFailure),
     open: () => Promise.resolve({ pods: ['default/db'], claims: ['data'], notReached: [] }),
     start([image]) {
@@ -116,7 +118,8 @@ export function modelTestbed(
       [disk, events, startMs, failIn] = [new Map(image), [], nowMs, Infinity];
       if (disk.size === 0) events.push({ type: 'formatted', disk: 0, bytes: 1 << 20 });
       isBroken = start === model.exitsAt || (model.installsInPlace === true && disk.has(1) && !disk.has(2));
-      for (const block of [1, 2]) if (!disk.has(block) && put(block, block)) flush();
+      for (const block of model.leavesInstallationUnsynced ? [1] : [1, 2])
+        if (!disk.has(block) && put(block, block)) flush();
       return Promise.resolve();
     },
     progress: () =>
