@@ -58,7 +58,8 @@ spec:
               value: /var/lib/postgresql/data/pgdata
           readinessProbe:
             exec:
-              command: [pg_isready, -U, postgres]
+              # Over TCP, since a temporary server answers on the socket during the first start.
+              command: [pg_isready, -h, localhost, -U, postgres]
             periodSeconds: 5
             timeoutSeconds: 5
           volumeMounts:

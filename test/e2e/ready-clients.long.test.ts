@@ -21,7 +21,7 @@ const SERVERS: Record<ReadyClientName, string[]> = {
   postgres: ['postgres:16', '/var/lib/postgresql/data', '--', '-c', 'synchronous_commit=off'],
   mysql: ['mariadb:10.11', '/data', '--', 'sh', '-ec', MARIADB],
   redis: 'redis:7 /data --set PASSWORD=secret -- redis-server --requirepass secret --appendonly yes'.split(' '),
-  s3: 'minio/minio:RELEASE.2025-01-20T14-49-07Z /data -e MINIO_UPDATE=off -- server /data'.split(' '),
+  s3: 'kontiki-stores:1 /data -e MINIO_UPDATE=off -- minio server /data'.split(' '),
   http: ['nginx:1.22', '/data', '--', 'sh', '-ec', NGINX],
 };
 
@@ -35,6 +35,16 @@ for (const [client, words] of Object.entries(SERVERS))
     t.regex(stdout, /the application has lost \d of \d acknowledged writes/, stderr);
     t.is(code, 1);
   });
+
+serially("the manual's PostgreSQL passes, although its start script leaves a file unsynced", async (t) => {
+  t.timeout(20 * 60_000);
+  const lab = await createLab({ runtime: 'docker' });
+  t.teardown(() => lab.close());
+  const flags = ['--into', join(lab.data, 'try'), '--findings', lab.data];
+  const { code, stdout, stderr } = await lab.tool('lab', 'try', 'postgres:16', '/var/lib/postgresql/data', ...flags);
+  t.regex(stdout, /^✔ postgres: no bad state in /m, stderr);
+  t.is(code, 0);
+});
 
 serially("with --copy-folder, each state has the image's files and their owner", async (t) => {
   t.timeout(20 * 60_000);

@@ -1,14 +1,12 @@
 /** Real databases on Docker, with their claims mounted at the right folder and at wrong ones. */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import type { DiagnosesResponse } from '#src/dashboard/answers.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 
 const IMAGES = ['postgres:16', 'python:3.11-bookworm'];
-/** PostgreSQL with the VOLUME of its official image. */
-const IMAGE = `kontiki-test-postgres:${process.pid}`;
 const POSTGRES = {
-  image: IMAGE,
+  image: IMAGES[0],
   env: [{ name: 'POSTGRES_PASSWORD', value: 'a' }],
   readinessProbe: { tcpSocket: { port: 5432 }, periodSeconds: 1 },
 };
@@ -49,10 +47,6 @@ needs(
   canMakeFullLab() && spawnSync('docker', ['image', 'inspect', ...IMAGES]).status === 0,
 )('only the claims whose Pods keep their data elsewhere are named, and are not safe to lose', async (t) => {
   t.timeout(400_000);
-  execFileSync('docker', ['build', '-q', '-t', IMAGE, '-'], {
-    input: 'FROM postgres:16\nVOLUME /var/lib/postgresql/data',
-  });
-  t.teardown(() => void spawnSync('docker', ['rmi', IMAGE]));
   const lab = await createLab({ runtime: 'docker', nodes: 2 });
   t.teardown(() => lab.close());
   t.like(await lab.up(), { code: 0 });

@@ -141,7 +141,7 @@ const SYSTEMS: Readonly<Record<string, System>> = {
       // PGDATA is a subfolder, because the volume's root may contain lost+found, which PostgreSQL rejects.
       { name: 'PGDATA', value: '/var/lib/postgresql/data/pgdata' },
     ],
-    ready: ['pg_isready', '-U', 'postgres'],
+    ready: ['pg_isready', '-h', 'localhost', '-U', 'postgres'],
   },
   mariadb: {
     title: 'MariaDB',

@@ -22,7 +22,7 @@ spec:
   volumes: [{ name: data, persistentVolumeClaim: { claimName: data } }]
   containers:
     - name: minio
-      image: minio/minio:RELEASE.2025-01-20T14-49-07Z
-      args: [server, /data]
+      image: kontiki-stores:1 # built from ../image
+      command: [minio, server, /data]
       env: [{ name: MINIO_UPDATE, value: 'off' }]
       volumeMounts: [{ name: data, mountPath: /data }]
