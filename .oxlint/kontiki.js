@@ -178,8 +178,8 @@ const MAY_IMPORT = {
   'lab/workload': ['base', 'api', 'actors/scheduler', 'sim', 'lab'],
   // Experiments on controllers speak the API, with the simulator or with real processes.
   'lab/controllers': ['base', 'api', 'sim', 'lab', 'pkg:yaml'],
-  // Stories speak the API, with the search, simulated nodes or real processes.
-  'lab/story': ['base', 'api', 'actors', 'sim', 'search', 'lab'],
+  // Stories speak the API, with the search, simulated nodes or real processes. Pretended Pods get the kubelet's status.
+  'lab/story': ['base', 'api', 'actors', 'sim', 'search', 'lab', 'kubelet/pod/status.ts', 'kubelet/pod/tracked.ts'],
   // The API server and the controllers, without nodes around them.
   'lab/controllers/simulated': ['base', 'api', 'consensus', 'client', 'actors', 'server', 'sim', 'search', 'lab'],
   // Measurements on real nodes, which are given to it.

@@ -118,6 +118,16 @@ test.serial(
   },
 );
 
+test.serial("a pretended Pod on the host's network has the address of its Node", async (t) => {
+  const spec = { hostNetwork: true, containers: [{ name: 'agent', image: 'agent' }] };
+  const { get } = await clusterOf(t, { apply: [{ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'agent' }, spec }] });
+  const address = await eventually('the Pod has an address', 20_000, async () => {
+    const { status } = (await get('/api/v1/namespaces/default/pods/agent')) as { status?: { podIP?: string } };
+    return status?.podIP ?? false;
+  });
+  t.like(await get('/api/v1/nodes/pretended-1'), { status: { addresses: [{ type: 'InternalIP', address }] } });
+});
+
 test.serial(
   'an admission webhook that the test serves on loopback is called, even when HTTPS_PROXY is set',
   async (t) => {

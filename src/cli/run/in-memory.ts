@@ -57,8 +57,14 @@ async function pretendNodes(
   const nodes = new FakeNodes({ ...api, objects, listeners }, (error) =>
     log.warn('failed to update the status of a simulated node', { error: errorMessageOf(error) }),
   );
-  for (const name of await nodes.addNumbered(count))
+  for (const name of await nodes.addNumbered(count)) {
+    const addresses = [
+      { type: 'InternalIP', address: nodes.addressOf(name) },
+      { type: 'Hostname', address: name },
+    ];
+    await api.send('PATCH', `/api/v1/nodes/${name}/status`, { status: { addresses } }, 'application/merge-patch+json');
     // Remove the taint that admission adds to a new Node, because the controller that normally removes it may be
     // disabled.
     await api.send('PATCH', `/api/v1/nodes/${name}`, { spec: { taints: null } }, 'application/merge-patch+json');
+  }
 }

@@ -4,7 +4,6 @@
  */
 import type { ContainerIntent } from '#actors/container/container.ts';
 import { mayRestartContainer } from '#actors/container/outcome.ts';
-import { formatGoDuration } from '#src/api/human-duration.ts';
 import type { Container, EphemeralContainer } from '#src/api/objects/container.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -14,6 +13,7 @@ import { mayStopContainerNow } from './container-order.ts';
 import { runLifecycleHook } from './hooks.ts';
 import { PodVolumeMountWatch } from './mount-watch.ts';
 import { pullAndStartContainer } from './start-container.ts';
+import { describeCrashBackoff } from './status.ts';
 import { ContainerStopper, resumedGraceDeadlineMs } from './stop-container.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import type { TrackedContainer } from './tracked.ts';
@@ -169,7 +169,7 @@ export class PodContainers {
         // message.
         if (tracked.state.value === 'backoff' && intent.delayMs > 0 && tracked.state.context.reason === '') {
           const { name = '', namespace = '' } = this.#pod.pod.metadata;
-          const message = `back-off ${formatGoDuration(intent.delayMs)} restarting failed container=${tracked.spec.name} pod=${name}_${namespace}(${this.#pod.uid})`;
+          const message = describeCrashBackoff(this.#pod.pod, tracked.spec, intent.delayMs);
           tracked.state = { ...tracked.state, context: { ...tracked.state.context, message } };
           this.#pod.reports.event(
             'Warning',

@@ -7,6 +7,7 @@ import { invalidImageNameMessage } from '../image-name.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import { ensurePodImage } from '../pull.ts';
 import { buildContainerSpec, type ContainerSpecSources } from './container-spec.ts';
+import { describePullBackoff } from './status.ts';
 
 type Note = (type: 'Normal' | 'Warning', reason: string, message: string) => void;
 
@@ -192,7 +193,7 @@ function failure(
     return {
       ok: false,
       reason: 'ImagePullBackOff',
-      message: `Back-off pulling image "${image}": ErrImagePull: ${message}`,
+      message: describePullBackoff(image, message),
     };
   }
   const reason =

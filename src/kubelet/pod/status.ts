@@ -2,6 +2,7 @@
 import type { ContainerStopCause } from '#actors/container/outcome.ts';
 import { STOPPED_POD_STATES } from '#actors/pod/pod.ts';
 import { isSemanticallyEqual } from '#src/api/always-written.ts';
+import { formatGoDuration } from '#src/api/human-duration.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Container, ResourceRequirements, VolumeMount } from '#src/api/objects/container.ts';
 import type {
@@ -70,6 +71,12 @@ export interface PodStatusInputs {
   isFenced?: boolean;
   nowMs: number;
 }
+
+export const describeCrashBackoff = ({ metadata }: Pod, container: Container, delayMs: number): string =>
+  `back-off ${formatGoDuration(delayMs)} restarting failed container=${container.name} pod=${metadata.name}_${metadata.namespace}(${metadata.uid})`;
+
+export const describePullBackoff = (image: string, cause: string): string =>
+  `Back-off pulling image "${image}": ErrImagePull: ${cause}`;
 
 function terminated(state: RuntimeContainerState): ApiContainerState {
   return {

@@ -223,6 +223,12 @@ function rememberedOf(stored: ContainerStatus | undefined, sandboxId = ''): Runt
   };
 }
 
+/** Whether a main container runs again after it has exited by itself. */
+export function restartsAfterExit(pod: Pod, spec: Container, exitCode: number): boolean {
+  const restartPolicy = policyOf(pod, spec, { isInit: false, isSidecar: false });
+  return mayRestartContainer({ restartPolicy, ...rulesOf(spec) }, exitCode);
+}
+
 function rulesOf({ restartPolicyRules }: Container): { rules?: ExitCodeRestartRule[] } {
   if (!restartPolicyRules?.length) return {};
   return {

@@ -3,14 +3,21 @@
  * state of a Pod is 'ready', 'unready', 'nopull', 'restarts:N' or 'exit:N'. An image with such a name leads to that
  * state and any other image to 'ready', unless the scenario overrides the state.
  */
-import { type ConditionLike, formatTime, type ObjectMeta } from '#src/api/object.ts';
+import { type ConditionLike, deepEqual, formatTime, type ObjectMeta } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
 import { Fault } from '#src/base/fault.ts';
+import { isSamePodStatus } from '#src/kubelet/pod/status.ts';
+import { restartsAfterExit } from '#src/kubelet/pod/tracked.ts';
 import type { TestbedApiClient, TestbedClock } from '#src/lab/controllers/stage.ts';
+import { crashBackoffMs, type PretendedContainers, type PretendedState, pretendPod } from './pretended-pod-status.ts';
 
 export const FAKE_POD_STATE = /^(ready|unready|nopull|restarts:\d+|exit:\d+)$/;
 const NODES = '/api/v1/nodes';
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
 const STRATEGIC = 'application/strategic-merge-patch+json';
+const MERGE = 'application/merge-patch+json';
+const POD_NETWORK = '10.77';
+const NODE_NETWORK = '10.78';
 
 /** An object of any kind, typed with the Pod fields that this module reads. */
 export interface ObservedObject {
@@ -58,6 +65,16 @@ export interface FakeNodeSpec {
   spec?: object;
 }
 
+interface KnownPod {
+  ip: string;
+  /** The restarts of an image that keeps exiting. The first comes without a back-off. */
+  restarts: number;
+  isBackingOff?: boolean;
+  isRemoved?: boolean;
+  /** The last report, with the Pod's resourceVersions before and after it. */
+  written?: { state: PretendedState; containers: PretendedContainers; versions: (string | undefined)[] };
+}
+
 export class FakeNodes<T extends ObservedObject = ObservedObject> {
   static readonly models = ['kubelets', 'containers'];
   readonly behavior: FakeNodeBehavior<T> = { rule: () => undefined, holdsDeletions: false };
@@ -66,12 +83,13 @@ export class FakeNodes<T extends ObservedObject = ObservedObject> {
   readonly #cluster: WatchedCluster<T>;
   /** The nodes that renew their Lease and report their Pods. */
   readonly #live = new Set<string>();
-  readonly #written = new Map<string, string>();
+  readonly #pods = new Map<string, KnownPod>();
+  readonly #hostIps = new Map<string, string>();
   readonly #busy = new Set<string>();
   readonly #failed: (error: unknown) => void;
   #addresses = 0;
   readonly #listener: ObservedObjectListener<T> = (object, isGone) => {
-    if (isGone) this.#written.delete(object.metadata.uid);
+    if (isGone) this.#pods.delete(object.metadata.uid);
     else if (object.kind === 'Pod') this.#tend(object.metadata.uid).catch(this.#failed);
   };
 
@@ -110,13 +128,17 @@ export class FakeNodes<T extends ObservedObject = ObservedObject> {
     return names;
   }
 
+  /** The `hostIP` of the node's Pods. `add` leaves it out of the Node, because real servers would route to it. */
+  addressOf(name: string): string {
+    return this.#hostIps.getOrInsertComputed(name, () => numberedAddress(NODE_NETWORK, this.#hostIps.size));
+  }
+
   silence(name: string): void {
     this.#live.delete(name);
   }
 
   /** Makes the node report these conditions. If it had stopped reporting, it also reports all its Pods again. */
   async report(name: string, conditions: Record<string, string> = {}): Promise<void> {
-    if (!this.#live.has(name)) this.#written.clear();
     this.#live.add(name);
     await this.#renew(name);
     const status = { conditions: this.#conditions({ ...HEALTHY, ...conditions }) };
@@ -147,53 +169,75 @@ export class FakeNodes<T extends ObservedObject = ObservedObject> {
 
   async #renew(name: string): Promise<void> {
     const spec = { renewTime: this.#microTime() };
-    await this.#cluster.send('PATCH', `${LEASES}/${name}`, { spec }, 'application/merge-patch+json');
+    await this.#cluster.send('PATCH', `${LEASES}/${name}`, { spec }, MERGE);
   }
 
   async #tend(uid: string): Promise<void> {
     if (this.#busy.has(uid)) return;
     this.#busy.add(uid);
-    while (this.#nextState(uid) !== undefined) {
-      await this.#cluster.time.sleep(STEP_MS);
-      const pod = this.#cluster.objects.get(uid);
-      const state = this.#nextState(uid);
-      if (pod !== undefined && state !== undefined) await this.#enter(pod, state);
+    try {
+      while (this.#nextWrite(uid) !== undefined) {
+        await this.#cluster.time.sleep(STEP_MS);
+        await this.#nextWrite(uid)?.();
+      }
+    } finally {
+      this.#busy.delete(uid);
     }
-    this.#busy.delete(uid);
   }
 
-  /** Returns the next state that the node has to report for the Pod, if any. */
-  #nextState(uid: string): string | undefined {
-    const pod = this.#cluster.objects.get(uid);
-    if (pod === undefined || this.#isStopped() || !this.#live.has(pod.spec?.nodeName ?? '')) return undefined;
-    const written = this.#written.get(uid);
-    const isOver = isObservedPodFinished(pod) || written?.startsWith('exit');
-    const isStopping = pod.metadata.deletionTimestamp !== undefined && !this.behavior.holdsDeletions;
-    if (written === 'gone' || (isOver && !isStopping)) return undefined;
-    if (isStopping) return isOver ? 'gone' : 'exit:143';
-    const byImage = /^(unready|nopull|restarts:\d+|exit:\d+)/.exec(firstContainerImage(pod))?.[0];
-    const state = this.states.get(uid) ?? this.behavior.rule(pod) ?? byImage ?? 'ready';
-    return state === written ? undefined : state;
-  }
-
-  async #enter(pod: ObservedObject, state: string): Promise<void> {
-    const { uid, namespace, name } = pod.metadata;
+  /** Returns the next write that the node has to make for the Pod, if any. Like a kubelet, it corrects those of others. */
+  #nextWrite(uid: string): (() => Promise<void>) | undefined {
+    const observed = this.#cluster.objects.get(uid);
+    const node = observed?.spec?.nodeName ?? '';
+    if (observed === undefined || this.#isStopped() || !this.#live.has(node)) return undefined;
+    const pod = observed as Pod;
+    const known = this.#pods.getOrInsertComputed(uid, () => ({
+      ip: pod.status?.podIP ?? numberedAddress(POD_NETWORK, ++this.#addresses),
+      restarts: 1,
+    }));
+    const { namespace, name, resourceVersion, deletionTimestamp } = pod.metadata;
     const path = `/api/v1/namespaces/${namespace}/pods/${name}`;
-    const ip = pod.status?.podIP ?? this.#nextAddress();
-    const removal = { gracePeriodSeconds: 0, preconditions: { uid } };
-    const report = {
-      metadata: { uid },
-      status: statusOf(pod, { state, ip, now: formatTime(this.#cluster.time.nowMs()) }),
+    const isStopping = deletionTimestamp !== undefined && !this.behavior.holdsDeletions;
+    if (isObservedPodFinished(observed)) {
+      if (!isStopping || known.isRemoved) return undefined;
+      return async () => {
+        const { code } = await this.#cluster.send('DELETE', path, { gracePeriodSeconds: 0, preconditions: { uid } });
+        known.isRemoved = code === 200;
+      };
+    }
+    const state: PretendedState = isStopping ? { is: 'stopped' } : this.#stateOf(observed, known);
+    const { written } = known;
+    // A server may store less than it was sent, so our own write is never corrected.
+    if (written?.versions.includes(resourceVersion) && deepEqual(written.state, state)) return undefined;
+    const facts = { state, podIp: known.ip, hostIp: this.addressOf(node), nowMs: this.#cluster.time.nowMs() };
+    const { status, containers } = pretendPod(pod, { ...facts, containers: written?.containers });
+    if (isSamePodStatus(pod.status, { ...pod.status, ...status })) return undefined;
+    return async () => {
+      // The patch replaces the list of conditions. The version protects one that has just been added.
+      const patch = { metadata: { uid, resourceVersion }, status };
+      const { code, body } = await this.#cluster.send('PATCH', `${path}/status`, patch, MERGE);
+      if (code === 200)
+        known.written = { state, containers, versions: [resourceVersion, (body as Pod).metadata.resourceVersion] };
     };
-    const { code } = await (state === 'gone'
-      ? this.#cluster.send('DELETE', path, removal)
-      : this.#cluster.send('PATCH', `${path}/status`, report, STRATEGIC));
-    if (code === 200 && this.#cluster.objects.has(uid)) this.#written.set(uid, state);
   }
 
-  #nextAddress(): string {
-    this.#addresses += 1;
-    return `10.77.${Math.floor(this.#addresses / 250) % 250}.${(this.#addresses % 250) + 1}`;
+  /** A scenario's `exit` ends any Pod, as an eviction does. An image's `exit` is subject to the restart policy. */
+  #stateOf(pod: T, known: KnownPod): PretendedState {
+    const told = this.states.get(pod.metadata.uid) ?? this.behavior.rule(pod);
+    if (told !== undefined) return parseState(told);
+    const state = parseState(/^(unready|nopull|restarts:\d+|exit:\d+)/.exec(firstContainerImage(pod))?.[0] ?? 'ready');
+    if (state.is !== 'exited') return state;
+    if (!pod.spec?.containers?.some((spec) => restartsAfterExit(pod as Pod, spec, state.exitCode))) return state;
+    if (!known.isBackingOff) this.#restartLater(pod.metadata.uid, known).catch(this.#failed);
+    return { is: 'crashing', exitCode: state.exitCode, restarts: known.restarts };
+  }
+
+  async #restartLater(uid: string, known: KnownPod): Promise<void> {
+    known.isBackingOff = true;
+    await this.#cluster.time.sleep(crashBackoffMs(known.restarts));
+    known.isBackingOff = false;
+    known.restarts += 1;
+    await this.#tend(uid);
   }
 
   #microTime(): string {
@@ -207,29 +251,12 @@ export class FakeNodes<T extends ObservedObject = ObservedObject> {
   }
 }
 
-function statusOf(pod: ObservedObject, { state, ip, now }: { state: string; ip: string; now: string }): object {
-  const [what = '', number = '0'] = state.split(':');
-  const ready = what === 'ready';
-  const reason = number === '0' ? 'Completed' : 'Error';
-  const container = {
-    nopull: { waiting: { reason: 'ImagePullBackOff' } },
-    restarts: { waiting: { reason: 'CrashLoopBackOff' } },
-    exit: { terminated: { exitCode: Number(number), reason, startedAt: now, finishedAt: now } },
-  }[what] ?? { running: { startedAt: now } };
-  const condition = (type: string, isSo: boolean) => {
-    const status = isSo ? 'True' : 'False';
-    const before = pod.status?.conditions?.find((one) => one.type === type && one.status === status);
-    return { type, status, lastTransitionTime: before?.lastTransitionTime ?? now };
-  };
-  const restartCount = what === 'restarts' ? Number(number) : (pod.status?.containerStatuses?.[0]?.restartCount ?? 0);
-  return {
-    phase: { nopull: 'Pending', exit: number === '0' ? 'Succeeded' : 'Failed' }[what] ?? 'Running',
-    podIP: ip,
-    podIPs: [{ ip }],
-    startTime: pod.status?.startTime ?? now,
-    conditions: [condition('Initialized', true), condition('ContainersReady', ready), condition('Ready', ready)],
-    containerStatuses: pod.spec?.containers?.map(({ name, image }) => {
-      return { name, image, imageID: '', ready, restartCount, state: container };
-    }),
-  };
+function parseState(text: string): PretendedState {
+  const [is, number] = text.split(':');
+  if (is === 'exit') return { is: 'exited', exitCode: Number(number) };
+  if (is === 'restarts') return { is: 'crashing', exitCode: 1, restarts: Number(number) };
+  return { is: is === 'unready' || is === 'nopull' ? is : 'ready' };
 }
+
+const numberedAddress = (network: string, number: number): string =>
+  `${network}.${Math.floor(number / 250) % 250}.${(number % 250) + 1}`;

@@ -24,7 +24,7 @@ export function storyNodesOnServers({ api, time, faults }: Omit<StoryNodes, 'pre
       return (pod as Pod).spec?.restartPolicy !== 'Always' && pod.status?.phase === 'Running' ? 'exit:0' : 'ready';
     };
     const crash = async ({ metadata: { uid = '' }, spec, status }: Pod): Promise<void> => {
-      const restarts = (status?.containerStatuses?.[0]?.restartCount ?? 0) + 1;
+      const restarts = status?.containerStatuses?.[0]?.restartCount ?? 0;
       nodes.states.set(uid, spec?.restartPolicy === 'Never' ? 'exit:1' : `restarts:${restarts}`);
       nodes.tendAll();
       await time.sleep(RESTART_MS);

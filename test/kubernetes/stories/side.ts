@@ -5,7 +5,7 @@ import { hasTrueCondition, isObservedPodFinished, SimulatedNodes } from './nodes
 /** The objects that every namespace has. They are hidden unless a scenario lists them in `shows`. */
 const USUAL = /^(ServiceAccount\/default|ConfigMap\/kube-root-ca.crt)$/;
 const DROPPED = new Set(
-  'apiVersion uid resourceVersion managedFields creationTimestamp generation clusterIP clusterIPs containerStatuses'.split(
+  'apiVersion uid resourceVersion managedFields creationTimestamp generation clusterIP clusterIPs containerStatuses initContainerStatuses'.split(
     ' ',
   ),
 );
@@ -206,7 +206,7 @@ export class Side {
         zone === 'Z' ? '<time>' : `<time>${zone}`,
       )
       .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, '<uid>')
-      .replace(/10\.77\.\d+\.\d+/g, '<ip>')
+      .replace(/10\.7[78]\.\d+\.\d+/g, '<ip>')
       .replace(/-[bcdfghjklmnpqrstvwxz2456789]{5}(?="|$)/g, '-*');
   }
 }
