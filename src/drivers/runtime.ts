@@ -35,6 +35,8 @@ export interface RuntimeChoice {
   imageVerification?: ImageVerification | undefined;
   /** True if containers go into the cgroup of all Pods (pods-cgroup/pods-cgroup.ts). */
   hasPodsCgroup?: boolean;
+  /** True if the other nodes of a local cluster run on this machine. */
+  hasSiblings?: boolean;
   clock: Clock;
   log: Log;
 }
@@ -90,10 +92,12 @@ export async function chooseRuntime(choice: RuntimeChoice): Promise<ContainerEng
   const log = choice.log.scope('runtime');
   const before = keptRuntimeKind(choice.directory);
   const kept = choice.wanted === 'auto' && before !== 'process' ? before : undefined;
-  const { kind, runtime } = await makeRuntime(
-    { ...choice, wanted: kept ?? choice.wanted },
-    { log, isKept: kept !== undefined },
-  );
+  // Without a routed network, its containers and its siblings' processes would not reach each other. They all move at once.
+  const waitsForMove =
+    choice.wanted === 'auto' && before === 'process' && !choice.routed && choice.hasSiblings === true;
+  const { kind, runtime } = waitsForMove
+    ? await confinedProcesses(choice, log)
+    : await makeRuntime({ ...choice, wanted: kept ?? choice.wanted }, { log, isKept: kept !== undefined });
   if (before === 'process' && kind !== 'process') {
     // The engine starts these Pods again. The choice is recorded afterwards, so that a crash cannot leave them running twice.
     const pods = await removeAllPods(processRuntime(choice, log), choice.clock);
@@ -122,6 +126,10 @@ async function makeRuntime(
     if (choice.wanted === 'docker' || !isFault(error)) throw error;
     log.info('Docker is unavailable; running containers as host processes', { error: errorMessageOf(error) });
   }
+  return await confinedProcesses(choice, log);
+}
+
+async function confinedProcesses(choice: RuntimeChoice, log: Log): Promise<{ kind: Kind; runtime: ContainerEngine }> {
   const confinement = await findProcessConfinement(resolve(choice.directory, 'runtime'), log);
   return { kind: 'process', runtime: processRuntime(choice, log, confinement) };
 }

@@ -79,6 +79,7 @@ export async function createHostDrivers(
     node: config.name,
     directory: data,
     routed: choice.mode === 'routed',
+    hasSiblings: config.hostShare.count > 1,
     hostPorts: choice.hostPorts,
     imageVerification: config.images,
     clock,

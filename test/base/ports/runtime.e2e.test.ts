@@ -508,6 +508,18 @@ onLinux(
   },
 );
 
+onDocker(
+  'a node that ran processes takes Docker, unless that would cut it off from the other local nodes',
+  async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'kontiki-runtime-'));
+    t.teardown(() => rmSync(directory, { recursive: true }));
+    const choice = { node: NODE, directory, routed: false, hasSiblings: true, clock: createClock(), log: memoryLog() };
+    await chooseRuntime({ ...choice, wanted: 'process' });
+    t.is((await (await chooseRuntime({ ...choice, wanted: 'auto' })).info()).idScheme, 'kontiki');
+    t.is((await (await chooseRuntime({ ...choice, wanted: 'auto', routed: true })).info()).idScheme, 'docker');
+  },
+);
+
 onLinux('volume host paths are absolute even if the data directory was given as a relative path', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-runtime-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
