@@ -223,7 +223,7 @@ export class VolumesProcess {
       mounts: () => this.#devices.mounts.all.filter(({ id }) => !this.diverted.has(id)),
       leaseStateOf: (id) =>
         this.#writers.served.get(id)?.volume.leaseState ?? {
-          name: this.#inherited.some((one) => one.id === id) ? 'starting' : 'failed',
+          name: this.#devices.awaitsWriter(id) ? 'starting' : 'failed',
         },
       warn: (message) => this.#warn(message),
     });
@@ -295,7 +295,7 @@ export class VolumesProcess {
     if (missing !== undefined) throw new Fault('VOLUME_MACHINE', missing, 'elsewhere');
     await disk.makeFolder(this.#folder);
     await disk.syncFolder(dirname(this.#folder));
-    await this.#devices.open();
+    await this.#devices.open(inherited);
     this.#inherited = inherited ?? [];
     this.#fence.start();
     await this.#shares.open();
@@ -501,7 +501,7 @@ export class VolumesProcess {
     if (this.#phase === 'running') return;
     const inherited = this.#inherited;
     this.#phase = 'running';
-    await this.#devices.goOn(inherited);
+    await this.#devices.goOn();
     this.#inherited = [];
     await this.#shares.goOn(inherited);
     await this.#staging.mountAgain();

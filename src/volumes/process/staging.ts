@@ -31,6 +31,7 @@ export class VolumeStaging {
       // The unmount that follows a cancelled call may have overtaken it.
       signal?.throwIfAborted();
       const { id, path } = wanted;
+      await this.#host.devices.resume(id);
       const before = this.#host.devices.mounts.of(id);
       const served = this.#host.writers.served.get(id);
       const isStaged = before !== undefined && this.#host.kernel.isMounted(before.path);

@@ -60,13 +60,19 @@ export class VolumeDevices {
   mounts!: StagedVolumeList;
   readonly #writers: VolumeWriters;
   readonly #host: VolumeDevicesHost;
+  /**
+   * The devices of the previous process that have no writer yet. They wait for the first list of records, which a node
+   * that is cut off gets late, and the kubelet's calls may come first. Such a call must resume or withdraw the device.
+   */
+  readonly #inherited = new Map<string, InheritedVolume>();
 
   constructor(writers: VolumeWriters, host: VolumeDevicesHost) {
     this.#writers = writers;
     this.#host = host;
   }
 
-  async open(): Promise<void> {
+  async open(inherited: readonly InheritedVolume[] = []): Promise<void> {
+    for (const volume of inherited) if (volume.device !== '') this.#inherited.set(volume.id, volume);
     this.mounts = await StagedVolumeList.open(join(this.#host.folder, 'mounts.json'), this.#host.disk);
   }
 
@@ -80,6 +86,7 @@ export class VolumeDevices {
     attempt = 1,
   ): Promise<void> {
     const { id, path, type, flags } = wanted;
+    assert(!this.#inherited.has(id), 'invariant: % gets no device beside an inherited one', id);
     const record = await this.#writers.claim(id, isUsed, type === LENT);
     const folder = this.#fileFolder(id);
     const descriptor = this.#host.kernel.openFuse();
@@ -163,6 +170,9 @@ export class VolumeDevices {
     const served = this.#writers.served.get(id);
     const staged = this.mounts.of(id);
     const folder = this.#fileFolder(id);
+    const inherited = this.#inherited.get(id);
+    this.#inherited.delete(id);
+    if (inherited !== undefined) this.#host.kernel.closeFuse(inherited.descriptor);
     // A writer that has stopped cannot flush.
     const isDead = served === undefined || served.volume.hasEnded;
     if (isDead) served?.volume.file.close();
@@ -206,32 +216,35 @@ export class VolumeDevices {
   }
 
   /** Takes over the volumes inherited from the previous process. Requests made meanwhile wait in the kernel. */
-  async goOn(inherited: readonly InheritedVolume[]): Promise<void> {
-    await Promise.all(
-      inherited
-        .filter(({ device: loop }) => loop !== '')
-        .map(({ id, descriptor, device: loop }) =>
-          this.#host.calls
-            .run(id, async () => {
-              const record = await this.#writers.claim(id, true).catch(async (error: unknown) => {
-                // Pending requests fail. The dead mounts must be removed, or they would be mistaken for the new ones.
-                this.#host.kernel.closeFuse(descriptor);
-                await this.withdraw(id, true);
-                throw error;
-              });
-              const volume = this.#writers.begin(descriptor, record);
-              this.#writers.served.set(id, { volume, device: loop, isUnprobed: true });
-              await volume.file.serve();
-            })
-            .catch((error: unknown) => {
-              this.#host.log(
-                `failed to resume serving volume ${id} after the replication process was replaced: ${errorMessageOf(error)}`,
-              );
-              // The volume is mounted again below.
-              this.#writers.served.get(id)?.volume.abandon();
-            }),
-        ),
-    );
+  async goOn(): Promise<void> {
+    await Promise.all([...this.#inherited.keys()].map((id) => this.#host.calls.run(id, () => this.resume(id))));
+  }
+
+  awaitsWriter(id: string): boolean {
+    return this.#inherited.has(id);
+  }
+
+  /** Starts the writer of an inherited device, if there is one. The caller must be running inside the volume's call queue. */
+  async resume(id: string): Promise<void> {
+    const inherited = this.#inherited.get(id);
+    if (inherited === undefined) return;
+    try {
+      const record = await this.#writers.claim(id, true).catch(async (error: unknown) => {
+        // Pending requests fail. The dead mounts must be removed, or they would be mistaken for the new ones.
+        await this.withdraw(id, true);
+        throw error;
+      });
+      const volume = this.#writers.begin(inherited.descriptor, record);
+      this.#inherited.delete(id);
+      this.#writers.served.set(id, { volume, device: inherited.device, isUnprobed: true });
+      await volume.file.serve();
+    } catch (error) {
+      this.#host.log(
+        `failed to resume serving volume ${id} after the replication process was replaced: ${errorMessageOf(error)}`,
+      );
+      // The volume is then mounted again (staging.ts).
+      this.#writers.served.get(id)?.volume.abandon();
+    }
   }
 
   /**
@@ -266,6 +279,7 @@ export class VolumeDevices {
    */
   async lend<T>(id: string, work: (volume: ServedVolume) => Promise<T>): Promise<T> {
     return await this.#host.calls.run(id, async () => {
+      await this.resume(id);
       const known = this.#writers.served.get(id);
       if (known?.device !== undefined && !known.volume.hasEnded) return await work(known.volume);
       if (known !== undefined) await this.withdraw(id, true);
