@@ -200,6 +200,8 @@ export const DELETED_MODULES: readonly string[] = [
   'src/lab/sim/volumes/operator.ts',
   'src/lab/sim/volumes/workload.ts',
   'src/network/ingress/annotation-rules.ts',
+  'src/node/leader/lost-machines.ts',
+  'src/node/storage/machine-watch.ts',
   'src/node/settings/image-settings.ts',
   'src/node/settings/pod-security-settings.ts',
   'src/node/settings/store-settings.ts',

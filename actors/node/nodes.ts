@@ -6,15 +6,18 @@
 import { createNodeHeartbeatMonitor, type NodeHeartbeatMonitor } from '#actors/node/silence-meter.ts';
 import type { ReconcileWakeSource } from '#actors/controllers/wakes.ts';
 import { type NodeIntent, nodeMachine, type PodIdentity } from '#actors/node/life.ts';
-import { isNodeOutOfService, type NodeInput, observeNode, podsWithCancelledEviction } from '#actors/node/plan.ts';
-import { canFencePod, fencePodVolumes, hasOnlyFenceableClaims, isPodMovable } from '#actors/node/volume-fencing.ts';
-import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
+import { isPodStateless } from '#actors/node/stateless-pods.ts';
 import {
-  lostMachineGraceMs,
-  MACHINE_LOST_CONDITION,
-  nodeGraceMsFromLease,
-  shortNodeGraceMs,
-} from '#src/api/node-grace.ts';
+  DEFAULT_TOLERATION_SECONDS,
+  isNodeOutOfService,
+  type NodeInput,
+  observeNode,
+  podsWithCancelledEviction,
+} from '#actors/node/plan.ts';
+import { canFencePod, fencePodVolumes, hasOnlyFenceableClaims, isPodMovable } from '#actors/node/volume-fencing.ts';
+import { machineLossOf } from '#src/api/machine-conditions.ts';
+import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
+import { lostMachineGraceMs, nodeGraceMsFromLease } from '#src/api/node-grace.ts';
 import type { Node, Taint } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Write } from '#src/client/client.ts';
@@ -39,9 +42,8 @@ export const nodeLifecycleController: Controller = {
         informers.leases.get(NODE_LEASE_NAMESPACE, name)?.spec?.leaseDurationSeconds,
         config.nodeMonitorGraceMs,
       );
-    // A node that stops its process on purpose first lengthens its Lease, and so keeps its time whatever its machine does.
     const isLost = (name: string): boolean =>
-      isMachineLost(informers.nodes.get(undefined, name)) && leaseGraceMs(name) < config.nodeMonitorGraceMs;
+      isLostBeforeLeaseEnds(informers.nodes.get(undefined, name), leaseGraceMs(name), config);
     const graceMs = (name: string): number =>
       isLost(name) ? lostMachineGraceMs(config.nodeMonitorGraceMs) : leaseGraceMs(name);
     const silence = createNodeHeartbeatMonitor({ ...context, graceMs: leaseGraceMs, isLost });
@@ -87,8 +89,24 @@ export const nodeLifecycleController: Controller = {
   },
 };
 
-const isMachineLost = (node: Node | undefined): boolean =>
-  isConditionTrue(node?.status?.conditions, MACHINE_LOST_CONDITION);
+const isMachineLost = (node: Node | undefined): boolean => machineLossOf(node) !== undefined;
+
+/** An eviction time that the operator has set holds for stateless Pods too. */
+const replacesStatelessAtOnce = ({ podEvictionMs }: ControllerContext['config']): boolean =>
+  podEvictionMs === DEFAULT_TOLERATION_SECONDS * 1000;
+
+/** Whether the verdict on its machine makes a node unresponsive while its Lease is still valid. */
+function isLostBeforeLeaseEnds(
+  node: Node | undefined,
+  leaseGraceMs: number,
+  config: ControllerContext['config'],
+): boolean {
+  const loss = machineLossOf(node);
+  // A node with replicated volumes has a short Lease. It lengthens that before it stops its processes on purpose.
+  if (leaseGraceMs < config.nodeMonitorGraceMs) return loss === 'MachineSilent' || loss === 'NoAnswer';
+  // A node that joined with a longer time keeps it.
+  return loss === 'MachineSilent' && leaseGraceMs === config.nodeMonitorGraceMs && replacesStatelessAtOnce(config);
+}
 
 /** Defines the controller without its measurement of time, which `health` provides. The search has a model of that. */
 export function defineNodeController(
@@ -112,7 +130,10 @@ export function defineNodeController(
     ...HEAD,
     resource: NODES,
     component: 'node-controller',
-    wakes: [wakesOf(health, graceMs), wakeWhenLeaseOfLostExpires(context, health)],
+    wakes: [
+      wakesOf(health, graceMs),
+      wakeWhenLeaseOfLostExpires(context, (name) => leaseGraceMs(name) - health.silentMs(name)),
+    ],
     observe(node, { pods }) {
       const name = node.metadata.name ?? '';
       const silentMs = health.silentMs(name);
@@ -122,6 +143,7 @@ export function defineNodeController(
       const isEarly = graceMs(name) < leaseGraceMs(name) && silentMs < leaseGraceMs(name);
       const isMovable = (pod: Pod): boolean =>
         isPodMovable(context, pod) && (!isEarly || hasOnlyFenceableClaims(context, pod));
+      const isOnlyForStateless = graceMs(name) < leaseGraceMs(name) && leaseGraceMs(name) >= config.nodeMonitorGraceMs;
       return {
         node,
         pods: pods.byIndex(BY_NODE_NAME_INDEX, name),
@@ -131,6 +153,8 @@ export function defineNodeController(
         taintedMs: (taint) => health.taintedMs(node, taint),
         podEvictionMs: config.podEvictionMs,
         ...(context.wholeCopies === undefined ? {} : { isMovable }),
+        leavesAtOnce: (pod) => isMachineLost(node) && replacesStatelessAtOnce(config) && isPodStateless(informers, pod),
+        ...(isOnlyForStateless && { leaseExpiredMs: silentMs - leaseGraceMs(name) }),
         canFence: (pod) => canFencePod(context, pod),
         turn: () => health.turnOf(node),
       };
@@ -225,14 +249,16 @@ function wakesOf(health: NodeHealth, graceMs: (name: string) => number): Reconci
 }
 
 /** A lost machine counts as unresponsive already, so its own timer does not wake it for the Pods that had to wait. */
-function wakeWhenLeaseOfLostExpires({ clock, config }: ControllerContext, health: NodeHealth): ReconcileWakeSource {
+function wakeWhenLeaseOfLostExpires(
+  { clock }: ControllerContext,
+  leaseLeftMs: (name: string) => number,
+): ReconcileWakeSource {
   return (informers, wake) => {
     informers.nodes.onChange(
       informers.whileActive((_, node, previous) => {
         if (!isMachineLost(node) || isMachineLost(previous)) return;
         const name = node.metadata.name ?? '';
-        const leftMs = shortNodeGraceMs(config.nodeMonitorGraceMs) - health.silentMs(name);
-        clock.after(Math.max(0, Math.ceil(leftMs)), () => wake(name));
+        clock.after(Math.max(0, Math.ceil(leaseLeftMs(name))), () => wake(name));
       }),
     );
   };

@@ -63,6 +63,13 @@ export interface NodeInput {
   isMovable?: (pod: Pod) => boolean;
   /** Returns false for a movable Pod that its volumes cannot refuse. It is evicted early, but stays in the API. */
   canFence?: (pod: Pod) => boolean;
+  /** Returns true for a stateless Pod of a lost machine. It does not wait out its default toleration. */
+  leavesAtOnce?: (pod: Pod) => boolean;
+  /**
+   * The time since the Lease expired, or minus the time until then. It is set if the node was tainted early only for the
+   * sake of such Pods, so that the tolerations of the others still count from the end of the Lease.
+   */
+  leaseExpiredMs?: number;
   /** Returns the node's eviction slot under the zone's rate limit. It is called only for an unhealthy node. */
   turn: () => { readonly isAloneSilent: boolean; readonly waitMs: number | undefined };
 }
@@ -217,7 +224,7 @@ function tolerationsOfMovable(all: readonly Toleration[], podEvictionMs: number,
 }
 
 function evictions(
-  { node, taintedMs, podEvictionMs, graceMs, isMovable }: NodeInput,
+  { node, taintedMs, podEvictionMs, graceMs, isMovable, leavesAtOnce, leaseExpiredMs = Infinity }: NodeInput,
   pods: readonly Pod[],
   nowMs: number,
 ): TaintEvictions {
@@ -233,11 +240,13 @@ function evictions(
     const startMs = Date.parse(pod.status?.startTime ?? pod.metadata.creationTimestamp ?? '') || 0;
     const podAgeMs = isInFuture(startMs, nowMs) ? Infinity : nowMs - startMs;
     const all = pod.spec?.tolerations ?? [];
-    const tolerations = isMovable?.(pod) === true ? tolerationsOfMovable(all, podEvictionMs, graceMs) : all;
+    const isAtOnce = leavesAtOnce?.(pod) === true;
+    const tolerations = isAtOnce || isMovable?.(pod) === true ? tolerationsOfMovable(all, podEvictionMs, graceMs) : all;
     const leftMs = least(
       aged.map(({ taint, ageMs }) => {
         const staysMs = taintTolerationMs(tolerations, [taint], podEvictionMs);
-        return staysMs === undefined ? undefined : staysMs - Math.min(ageMs, Math.max(0, podAgeMs));
+        const ageMsMax = taint.key === UNREACHABLE_TAINT && !isAtOnce ? leaseExpiredMs : Infinity;
+        return staysMs === undefined ? undefined : staysMs - Math.min(ageMs, ageMsMax, Math.max(0, podAgeMs));
       }),
     );
     if (leftMs === undefined) continue;

@@ -18,10 +18,7 @@ const LEASE_UNIT_MS = 1000;
 export const shortNodeGraceMs = (graceMs: number): number =>
   Math.min(graceMs, Math.max(SHORT_GRACE_MS_MIN, graceMs / 2));
 
-/**
- * The Node condition that says that the machine itself does not answer (src/node/leader/lost-machines.ts). It shortens the
- * short grace period again, but only for Pods whose volumes can all refuse them.
- */
+/** The Node condition that says that the machine is lost, and why (machine-conditions.ts). */
 export const MACHINE_LOST_CONDITION = 'KontikiMachineLost';
 
 /** Returns how long a machine must stay unreachable to count as lost: by default 5 s, after the 2 s that show it to be so. */

@@ -279,7 +279,6 @@ function sequenceOf(
     { start: () => federation.start(), stop: () => step('disconnect from the federation', () => federation.stop()) },
     parts.voters,
     parts.silence,
-    parts.lostMachines,
     parts.registration,
     parts.clockWatch,
     parts.diskRoom,
@@ -292,6 +291,7 @@ function sequenceOf(
     parts.agents,
     parts.backups,
     parts.duties,
+    parts.machines,
     { start: () => startServing({ config, addresses, own, apiServer, certificates, helpers: apiWorkers.helpers }) },
     { start: () => apiWorkers.start() },
     {

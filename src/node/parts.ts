@@ -3,7 +3,6 @@
  * listed before it.
  * Read next: leader/duties.ts (what the leader does), routes/routes.ts (/cluster/v1).
  */
-import type { PeriodicLoop } from '#src/base/loop.ts';
 import { createUnstartedMemberRemover, type UnstartedMemberRemover } from '#src/cluster/unstarted.ts';
 import type { NetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
 import { createApiServer, type ApiServer } from '#src/server/apiserver/apiserver.ts';
@@ -51,7 +50,7 @@ import { memberHealthStateOf, nodeUnreadyReason, noLeaderReason } from '#src/hea
 import { createNodeRegistration, type NodeRegistration } from './membership/registration.ts';
 import { versionInfo } from './version.ts';
 import { createVoterPoll } from './leader/voter-poll.ts';
-import { watchMachinesOfVolumes } from './storage/machine-watch.ts';
+import { type MachineWatch, watchMachines } from './machine-watch.ts';
 import { createServerVolumes, type ServerVolumes } from './storage/volumes.ts';
 import type { NotificationWatch } from '#src/health/notifications/notifications.ts';
 import { createNodeRoutes } from './routes/all-routes.ts';
@@ -101,8 +100,7 @@ export interface NodeComponents {
   registration: NodeRegistration;
   /** The detector of unreachable nodes. It exists only if there are addresses that one node at a time holds. */
   silence: UnreachableNodeMonitor | undefined;
-  /** Absent where volumes cannot be replicated. */
-  lostMachines: PeriodicLoop | undefined;
+  machines: MachineWatch;
   clockWatch: ClockSkewMonitor;
   diskRoom: DiskSpaceMonitor;
   leaderWatch: SlowLeaderMonitor;
@@ -229,7 +227,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
     health,
     silence,
     siteAddress,
-    lostMachines: ports.volumeProcess && watchMachinesOfVolumes(context, { volumes, unheardBy }),
+    machines: watchMachines(context, { volumes, unheardBy }),
     ingress,
     telemetry,
     ...watches,

@@ -332,7 +332,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
       http: this.#ground.http.of(name),
       runtime: createSimRuntime(engine, { clock, node: name }),
       volumes: createSimVolumes(engine, clock),
-      prober: createSimProber(engine, clock),
+      prober: createSimProber(engine, clock, (target) => this.network.fabric.probe(name, target)),
       ...(this.#options.policies === undefined ? {} : { policies: this.#options.policies }),
     };
     for (const port of Object.keys(ports)) this.models.add(port);

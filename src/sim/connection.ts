@@ -542,7 +542,18 @@ export class SimTcpNetwork {
       });
     });
   }
+
+  /** Returns what a machine's kernel does with a connection attempt, or undefined if no other machine has this address. */
+  probe(from: string, { host, port }: { host: string; port: number }): SimProbeOutcome | undefined {
+    const to = this.#homes.get(host);
+    if (to === undefined || to.name === from) return undefined;
+    if (to.state === 'silent' || this.isCut(from, to.name) || this.isCut(to.name, from)) return 'unanswered';
+    const isListening = (this.#listeners.get(`${host}:${port}`) ?? []).length > 0;
+    return isListening && !this.#refusing.has(to.name) ? 'accepted' : 'refused';
+  }
 }
+
+export type SimProbeOutcome = 'accepted' | 'refused' | 'unanswered';
 
 export interface SimConnectRequest {
   host: string;

@@ -28,3 +28,7 @@ export interface Prober {
   /** Resolves if the server was reached. Rejects with the message that Kubernetes' Events use. */
   probe(target: ProbeTarget, timeoutMs: number): Promise<ProbeResponse>;
 }
+
+/** Whether a TCP probe failed because the host refused the connection, which shows that the host is there. */
+export const isProbeRefused = (error: unknown): boolean =>
+  error instanceof Error && (error.cause as { code?: unknown } | undefined)?.code === 'ECONNREFUSED';

@@ -4,15 +4,23 @@ import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 
+export interface LeaderNodeCondition {
+  type: string;
+  status: 'True' | 'False';
+  reason: string;
+  message: string;
+}
+
 /** Sets or clears a condition. Returns true if that changed it. Faults: those of the API, such as NotFound and Conflict. */
 export async function writeNodeCondition(
   { client, term, nowMs }: { client: Client; term: number; nowMs: number },
   name: string,
-  condition: { type: string; status: 'True' | 'False'; reason: string; message: string },
+  condition: LeaderNodeCondition,
 ): Promise<boolean> {
   const node = await client.get<Node>(NODES, name);
   const before = node.status?.conditions;
-  if (isConditionTrue(before, condition.type) === (condition.status === 'True')) return false;
+  const { status = 'False', reason } = findCondition(before, condition.type) ?? {};
+  if (status === condition.status && (status === 'False' || reason === condition.reason)) return false;
   const conditions = withCondition(
     before,
     { ...findCondition(before, condition.type), ...condition },

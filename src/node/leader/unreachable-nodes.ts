@@ -1,7 +1,7 @@
 /**
  * Marks unreachable nodes with a condition on their Node object, so that other nodes can take over exclusive resources,
  * such as a floating address, within seconds. The Pods of such a node still wait for `times.nodeGraceMs`: they may
- * still be running, and moving them is costly. Those with replicated volumes may move sooner (lost-machines.ts).
+ * still be running, and moving them is costly. They move sooner if the machine is lost (machine-verdict.ts).
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { errorMessageOf } from '#src/base/fault.ts';

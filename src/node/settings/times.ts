@@ -19,7 +19,10 @@ const TIME_ROWS = {
     40_000,
     'silence until a node is `Unknown`; a node that joined with a longer time keeps it. [Shorter with replicated volumes](volumes.md#failover-times)',
   ),
-  podEvictionMs: time(300_000, 'further silence until its Pods are replaced'),
+  podEvictionMs: time(
+    300_000,
+    'further silence until its Pods are replaced; with the default, [stateless Pods](nodes.md#a-lost-machine) do not wait',
+  ),
   voterReplaceMs: time(30_000, 'silence until a standby replaces a voter'),
   powerCutWaitMs: time(
     30_000,

@@ -9,7 +9,7 @@ import type { Event } from '#src/api/objects/event.ts';
 import type { Lease } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { EVENTS, LEASES, NODES, PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { DEPLOYMENTS, EVENTS, LEASES, NODES, PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 
 const GRACE_MS = 10_000;
@@ -246,6 +246,68 @@ test('a lost machine gives up at once only the Pods that all their volumes refus
   t.deepEqual(await left(), ['mixed', 'restarts', 'web']);
   await c.pass(13_000);
   t.deepEqual(await left(), ['restarts', 'web']);
+});
+
+/** Runs one Pod of each of these Deployments on n1, and loses that machine. Returns who is evicted after further time. */
+async function loseDeployments(times: typeof USUAL, fixture: string) {
+  const c = await cluster(['n1', 'n2', 'n3'], undefined, times);
+  c.controllers.start(1);
+  const unreachable = { key: 'node.kubernetes.io/unreachable', operator: 'Exists', effect: 'NoExecute' };
+  const kinds: Record<string, { strategy?: object; spec?: object }> = {
+    web: { spec: { volumes: [{ name: 'v', emptyDir: {} }] } },
+    recreate: { strategy: { type: 'Recreate' } },
+    'no-surge': { strategy: { rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } } },
+    'host-path': { spec: { volumes: [{ name: 'v', hostPath: { path: '/data' } }] } },
+    claim: { spec: { volumes: [{ name: 'v', persistentVolumeClaim: { claimName: 'local' } }] } },
+    pinned: { spec: { nodeName: 'n1' } },
+    anywhere: { spec: { tolerations: [{ operator: 'Exists', effect: 'NoSchedule' }] } },
+    'own-20': { spec: { tolerations: [{ ...unreachable, tolerationSeconds: 20 }] } },
+    'own-300': { spec: { tolerations: [{ ...unreachable, tolerationSeconds: 300 }] } },
+  };
+  for (const [name, { strategy = {}, spec }] of Object.entries(kinds)) {
+    const template = { metadata: { labels: { name } }, spec: { containers: [{ name: 'c', image: 'i' }], ...spec } };
+    const deployment = {
+      metadata: { name, namespace: 'default' },
+      spec: { selector: { matchLabels: { name } }, strategy, template },
+    };
+    await c.run(c.admin.create(DEPLOYMENTS, deployment as KubeObject));
+  }
+  await c.pass(3000);
+  const pods = async () => (await c.run(c.admin.list<Pod>(PODS))).items;
+  const first = await pods();
+  for (const { name = '', uid = '' } of first.flatMap(({ metadata, spec }) => (spec?.nodeName ? [] : [metadata])))
+    await c.run(c.admin.batch([{ verb: 'bind', namespace: 'default', name, uid, node: 'n1' }]));
+  c.silent.add('n1');
+  await c.pass(7000);
+  const stored = readFileSync(new URL(`../../fixtures/${fixture}.json`, import.meta.url), 'utf8');
+  const body = { status: { conditions: [JSON.parse(stored) as object] } };
+  await c.run(c.admin.patch(NODES, 'n1', { type: 'strategic', body }, { subresource: 'status' }));
+  return async (ms: number) => {
+    await c.pass(ms);
+    const kept = (await pods()).flatMap(({ metadata }) => (metadata.deletionTimestamp ? [] : [metadata.uid]));
+    return first.flatMap(({ metadata }) => (kept.includes(metadata.uid) ? [] : [metadata.labels?.['name']]));
+  };
+}
+
+test('a machine that is off loses its stateless Pods at once, and the others at their usual times', async (t) => {
+  const evictedAfter = await loseDeployments(USUAL, 'node-condition-machine-silent');
+  t.deepEqual(await evictedAfter(1000), ['web']);
+  t.deepEqual(await evictedAfter(48_000), ['web']);
+  t.deepEqual(await evictedAfter(5000), ['own-20', 'web']);
+  t.deepEqual(await evictedAfter(275_000), ['own-20', 'web']);
+  t.is((await evictedAfter(5000)).length, 9);
+});
+
+test('a node whose machine may still run keeps its stateless Pods until its Lease expires', async (t) => {
+  const evictedAfter = await loseDeployments(USUAL, 'node-condition-machine-lost');
+  t.deepEqual(await evictedAfter(29_000), []);
+  t.deepEqual(await evictedAfter(5000), ['web']);
+});
+
+test('stateless Pods wait for an eviction time that the operator has set', async (t) => {
+  const evictedAfter = await loseDeployments({ ...USUAL, podEvictionMs: 100_000 }, 'node-condition-machine-silent');
+  t.deepEqual(await evictedAfter(129_000), ['own-20']);
+  t.true((await evictedAfter(5000)).includes('web'));
 });
 
 test('a node with the short grace period keeps its Pods if most nodes became unresponsive at the same time', async (t) => {

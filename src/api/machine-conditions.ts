@@ -1,0 +1,24 @@
+/** The Node conditions that hold the leader's verdict on a machine (src/node/leader/machine-verdict.ts). Pure. */
+import { MACHINE_LOST_CONDITION } from './node-grace.ts';
+import { findCondition } from './object.ts';
+import type { Node } from './objects/node.ts';
+
+/** The reasons for which a machine is lost, with their messages. Only the first shows that nothing reaches its Pods. */
+export const MACHINE_LOSSES = {
+  MachineSilent: 'the machine does not answer: it is off, or cut off from the others',
+  NoAnswer: 'neither this node nor its volume process answers',
+  NodeSilent: "the node's process has not answered for its grace period",
+} as const;
+
+export type MachineLoss = keyof typeof MACHINE_LOSSES;
+
+/** Returns why the machine is lost, if it is. An unknown reason counts as the weakest. */
+export function machineLossOf(node: Node | undefined): MachineLoss | undefined {
+  const { status, reason = '' } = findCondition(node?.status?.conditions, MACHINE_LOST_CONDITION) ?? {};
+  if (status !== 'True') return undefined;
+  return Object.hasOwn(MACHINE_LOSSES, reason) ? (reason as MachineLoss) : 'NodeSilent';
+}
+
+/** Whether the node controller has found the node unresponsive, and its kubelet has not reported since. */
+export const isNodeUnresponsive = ({ status }: Node): boolean =>
+  findCondition(status?.conditions, 'Ready')?.status === 'Unknown';

@@ -1,0 +1,109 @@
+/** Collects the evidence about each machine on the leader, and stores its verdict (machine-verdict.ts) on its Node. */
+import { isNodeUnresponsive, MACHINE_LOSSES, machineLossOf } from '#src/api/machine-conditions.ts';
+import { MACHINE_LOST_CONDITION } from '#src/api/node-grace.ts';
+import { deepEqual } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import { type Client, found } from '#src/client/client.ts';
+import { type MachinePeer, type MachineProbeOptions, MachineProbes } from './machine-probes.ts';
+import { judgeMachines, type MachineEvidence, type MachineVerdict } from './machine-verdict.ts';
+import { type LeaderNodeCondition, writeNodeCondition } from './node-conditions.ts';
+
+const POLL_MS = 500;
+/** The pause of a server that does not lead, or while all nodes answer and no volume is in use. */
+const IDLE_POLL_MS = 1000;
+
+export interface MachineMonitorOptions extends MachineProbeOptions {
+  client: Client;
+  log: Log;
+  nodeGraceMs: number;
+  /** Returns the term while this node leads. */
+  leaderTerm: () => number | undefined;
+  /** Returns all servers and agents, this one too. */
+  peers: () => MachinePeer[];
+  nodeOf: (name: string) => Node | undefined;
+}
+
+export function createMachineMonitor(options: MachineMonitorOptions): PeriodicLoop {
+  const { client, clock, nodeGraceMs } = options;
+  const log = options.log.scope('machines');
+  const probes = new MachineProbes(options);
+  let observedTerm: number | undefined;
+
+  const observe = (): (MachinePeer & MachineEvidence)[] =>
+    options.peers().flatMap((peer) => {
+      const node = options.nodeOf(peer.name);
+      if (node === undefined) return [];
+      return {
+        ...peer,
+        ...probes.runsOf(peer.name),
+        before: verdictOf(node),
+        isUnresponsive: isNodeUnresponsive(node),
+      };
+    });
+
+  async function reconcile(): Promise<number> {
+    const beganMs = clock.monotonicMs();
+    await probes.tryAgents(options.peers());
+    const term = options.leaderTerm();
+    if (term === undefined) return IDLE_POLL_MS;
+    if (observedTerm !== term) probes.forgetRuns();
+    observedTerm = term;
+    const silent = observe().filter((machine) => !machine.isHeard && !isKnownToBeGone(machine));
+    await probes.probe(silent);
+    const machines = observe();
+    const verdicts = judgeMachines(machines, { nowMs: clock.monotonicMs(), nodeGraceMs });
+    for (const { name, before } of machines) {
+      const verdict = verdicts.get(name)!;
+      if (deepEqual(verdict, before)) continue;
+      for (const condition of conditionsOf(verdict))
+        await found(writeNodeCondition({ client, term, nowMs: clock.wallMs() }, name, condition));
+      log.info('the verdict on a machine has changed', { node: name, ...verdict });
+    }
+    if (silent.length + options.writers().size === 0) return IDLE_POLL_MS;
+    return Math.max(1, POLL_MS - (clock.monotonicMs() - beganMs));
+  }
+
+  return createLoop({
+    clock,
+    log,
+    run: reconcile,
+    pauseMs: POLL_MS,
+    failed: (error) => log.debug('failed to judge the machines; retrying', { error: errorMessageOf(error) }),
+    problem: {
+      part: 'failover',
+      effect: 'Pods move late when their machine fails.',
+      needsLeader: true,
+      afterMs: 30_000,
+    },
+  });
+}
+
+/** No probe could change this verdict, so a machine that stays away for days costs no requests. */
+const isKnownToBeGone = ({ before, isUnresponsive }: MachineEvidence): boolean =>
+  isUnresponsive && before.state === 'lost' && before.reason === 'MachineSilent';
+
+function verdictOf(node: Node): MachineVerdict {
+  const reason = machineLossOf(node);
+  return reason === undefined ? { state: 'healthy' } : { state: 'lost', reason };
+}
+
+function conditionsOf(verdict: MachineVerdict): LeaderNodeCondition[] {
+  return [
+    verdict.state === 'lost'
+      ? {
+          type: MACHINE_LOST_CONDITION,
+          status: 'True',
+          reason: verdict.reason,
+          message: MACHINE_LOSSES[verdict.reason],
+        }
+      : {
+          type: MACHINE_LOST_CONDITION,
+          status: 'False',
+          reason: 'Answers',
+          message: 'this machine is not known to be lost',
+        },
+  ];
+}

@@ -1,0 +1,64 @@
+/** Connects the verdict on machines to a server's members, links and volumes. */
+import type { Node } from '#src/api/objects/node.ts';
+import { NODES } from '#src/api/resources.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
+import { createMachineMonitor } from './leader/machine-monitor.ts';
+import type { MachinePeer } from './leader/machine-probes.ts';
+import type { VoterPoll } from './leader/voter-poll.ts';
+import { reachablePeers } from './membership/peer-liveness.ts';
+import type { ServerContext } from './shared-parts.ts';
+import type { ServerVolumes } from './storage/volumes.ts';
+
+export interface MachineWatch {
+  start(): void;
+  stop(): void;
+}
+
+export function watchMachines(
+  { options: { ports, config }, replica, wire, records, cache, clientOf }: ServerContext,
+  { volumes, unheardBy }: { volumes: ServerVolumes; unheardBy: VoterPoll },
+): MachineWatch {
+  const nodes = cache.whole<Node>(NODES);
+
+  function peers(): (MachinePeer & { member: string })[] {
+    const { self, voters, learners } = replica.members.status();
+    const heard = reachablePeers(wire).add(self);
+    const addresses = new Map(wire.states().map(({ name, address }) => [name, address]));
+    const all = [
+      ...[...voters, ...learners].map((member) => ({ member, address: addresses.get(member), isAgent: false })),
+      ...records.localAgents().map(({ member, peerAddress }) => ({ member, address: peerAddress, isAgent: true })),
+    ].map((peer) => ({ ...peer, name: nodeNameOfMember(peer.member), isHeard: heard.has(peer.member) }));
+    // While a machine is replaced under its name, the name has two members.
+    const byName = Map.groupBy(all, ({ name }) => name);
+    return [...byName.values()].map((members) => members.find(({ isHeard }) => isHeard) ?? members.at(-1)!);
+  }
+
+  const monitor = createMachineMonitor({
+    client: clientOf('system:apiserver', 'system:masters'),
+    clock: ports.clock,
+    log: ports.log,
+    prober: ports.prober,
+    nodeGraceMs: config.times.nodeGraceMs,
+    leaderTerm() {
+      const { role, term } = replica.members.status();
+      return role === 'leader' ? term : undefined;
+    },
+    peers,
+    nodeOf: (name) => nodes.get(undefined, name),
+    writers: () => volumes.writerAddresses(),
+    async confirmSilent(names) {
+      const suspects = peers().flatMap(({ name, member }) => (names.includes(name) ? [member] : []));
+      return (await unheardBy(suspects)).map(nodeNameOfMember);
+    },
+  });
+  return {
+    start() {
+      nodes.start();
+      monitor.start();
+    },
+    stop() {
+      monitor.stop();
+      nodes.stop();
+    },
+  };
+}

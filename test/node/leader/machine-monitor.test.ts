@@ -1,0 +1,128 @@
+/** Tests the leader's verdict on a machine, in virtual time and against the real registry. */
+import test from 'ava';
+import { machineLossOf } from '#src/api/machine-conditions.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import { NODES } from '#src/api/resources.ts';
+import { pause } from '#src/base/loop.ts';
+import { createMachineMonitor } from '#src/node/leader/machine-monitor.ts';
+import { controlPlane } from '#test/support/control-plane.ts';
+
+const NAMES = ['db', 'a', 'b'];
+const FACTS = {
+  silent: [] as string[],
+  doVotersAgree: true,
+  port: 'open',
+  isWriter: true,
+  isAgent: false,
+  term: 1,
+  probes: 0,
+};
+
+/** The node `db` writes a volume. The leader notices silence after 2 s, so the times below count from then. */
+async function scene(first: Partial<typeof FACTS> = {}) {
+  const plane = await controlPlane();
+  for (const name of NAMES)
+    await plane.run(plane.admin.create(NODES, { apiVersion: 'v1', kind: 'Node', metadata: { name } }));
+  const facts = { ...FACTS, ...first };
+  const listNodes = async () => (await plane.run(plane.admin.list<Node>(NODES))).items;
+  let nodes = await listNodes();
+  const nodeOf = (name: string) => nodes.find(({ metadata }) => metadata.name === name);
+  createMachineMonitor({
+    client: { ...plane.admin, update: (kind, object) => plane.admin.update(kind, object, { subresource: 'status' }) },
+    clock: plane.clock,
+    log: plane.log,
+    prober: {
+      async probe(_target, timeoutMs) {
+        facts.probes += 1;
+        if (facts.port === 'open') return {};
+        if (facts.port === 'closed') throw new Error('refused', { cause: { code: 'ECONNREFUSED' } });
+        await pause(plane.clock, timeoutMs);
+        throw new Error('timeout');
+      },
+    },
+    nodeGraceMs: 40_000,
+    leaderTerm: () => facts.term,
+    writers: () => new Map(facts.isWriter ? [['db', '192.0.2.1:7000']] : []),
+    peers: () =>
+      NAMES.map((name) => ({
+        name,
+        address: `${name}:6444`,
+        isAgent: facts.isAgent,
+        isHeard: !facts.silent.includes(name),
+      })),
+    nodeOf,
+    confirmSilent: (names) => Promise.resolve(facts.doVotersAgree ? [...names] : []),
+  }).start();
+  await plane.pass(2000);
+  /** Changes the facts, lets time pass, and returns whether the machine was called lost at any moment. */
+  async function isLostWithin(ms: number, change: Partial<typeof facts> = {}): Promise<boolean> {
+    Object.assign(facts, change);
+    let isLost = false;
+    for (let passedMs = 0; passedMs < ms; passedMs += 250) {
+      await plane.pass(250);
+      nodes = await listNodes();
+      isLost ||= machineLossOf(nodeOf('db')) !== undefined;
+    }
+    return isLost;
+  }
+  async function expireLease(): Promise<void> {
+    const body = { status: { conditions: [{ type: 'Ready', status: 'Unknown' }] } };
+    await plane.run(plane.admin.patch(NODES, 'db', { type: 'strategic', body }, { subresource: 'status' }));
+    await isLostWithin(2000);
+  }
+  return { facts, isLostWithin, expireLease, loss: () => machineLossOf(nodeOf('db')) };
+}
+
+const CRASHED = { silent: ['db'], port: 'silent' };
+const WELL = { silent: [], port: 'open' };
+
+test('a crashed machine is lost after five seconds, stays so when its volumes are taken, and not when it returns', async (t) => {
+  const { isLostWithin } = await scene();
+  t.false(await isLostWithin(4000, CRASHED));
+  t.true(await isLostWithin(2500));
+  await isLostWithin(2000, { isWriter: false });
+  t.true(await isLostWithin(250));
+  await isLostWithin(2000, WELL);
+  t.false(await isLostWithin(2000));
+});
+
+for (const [title, change] of [
+  ['whose node restarts or is overloaded, while its volume process accepts connections', { silent: ['db'] }],
+  ['that only the leader does not hear', { ...CRASHED, doVotersAgree: false }],
+  ['that is silent together with two others', { ...CRASHED, silent: ['db', 'a', 'b'] }],
+] satisfies [string, object][])
+  test(`a machine ${title} is not lost`, async (t) => {
+    t.false(await (await scene()).isLostWithin(15_000, change));
+  });
+
+test('a link that is away again and again, each time for a few seconds, loses no machine', async (t) => {
+  const { isLostWithin } = await scene();
+  for (let round = 0; round < 3; round += 1) {
+    t.false(await isLostWithin(3500, CRASHED));
+    t.false(await isLostWithin(1000, WELL));
+  }
+});
+
+for (const [title, first, port, early, late] of [
+  ['a server without volumes that is off', { isWriter: false }, 'silent', 'MachineSilent', 'MachineSilent'],
+  ['an agent that is off', { isWriter: false, isAgent: true }, 'silent', 'MachineSilent', 'MachineSilent'],
+  ['a writer whose processes have ended', {}, 'closed', 'NoAnswer', 'NoAnswer'],
+  ['a server whose process has ended', { isWriter: false }, 'closed', undefined, 'NodeSilent'],
+  ['an agent behind a firewall', { isWriter: false, isAgent: true, port: 'silent' }, 'silent', undefined, 'NodeSilent'],
+] as const)
+  test(`${title} is lost as ${late}, ${early ? 'before' : 'when'} its Lease expires`, async (t) => {
+    const { isLostWithin, expireLease, loss } = await scene(first);
+    await isLostWithin(7000, { silent: ['db'], port });
+    t.is(loss(), early);
+    await expireLease();
+    t.is(loss(), late);
+  });
+
+test('a machine that stays away is no longer probed, and stays lost under a new leader', async (t) => {
+  const { facts, isLostWithin, expireLease, loss } = await scene();
+  await isLostWithin(7000, CRASHED);
+  await expireLease();
+  const { probes } = facts;
+  await isLostWithin(45_000, { term: 2 });
+  t.deepEqual([facts.probes, loss()], [probes, 'MachineSilent']);
+});
