@@ -30,7 +30,20 @@ import { COMMON_LICENCES_FOLDER, noticesOfSystemFiles } from './system-notices.t
 
 const NAMES = { x64: 'amd64', arm64: 'arm64' };
 /** System tools for Pod networking and Pod processes. Tools that the build machine lacks are left out of the image. */
-const TOOLS = ['ip', 'nft', 'nsenter', 'conntrack', 'unshare', 'setpriv', 'mount', 'umount', 'script', 'wg', 'ping'];
+const TOOLS = [
+  'ip',
+  'ss',
+  'nft',
+  'nsenter',
+  'conntrack',
+  'unshare',
+  'setpriv',
+  'mount',
+  'umount',
+  'script',
+  'wg',
+  'ping',
+];
 const DATA = '/var/lib/kontiki';
 /**
  * The default settings in the image. The node listens on all addresses of the container and advertises 127.0.0.1, which

@@ -10,7 +10,7 @@ import { shortNodeGraceMs } from '#src/api/node-grace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodBeingDeleted } from '#src/api/pod-state.ts';
 import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf, hasOnlyClaimsAndOwnVolumes } from '#src/api/volume-binding.ts';
-import { Fault } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { KubeletDependencies } from './parts.ts';
 import { deletePodFromApi } from './pod/pod-removal.ts';
@@ -75,6 +75,12 @@ export function createEngineOutagePodFencer(parts: {
         pod: pod.metadata.name,
       });
     }
+    // The Pod is killed after it has lost its network, so its clients would never learn of that.
+    await dataplane.resets
+      ?.ofPod(uid)
+      .catch((error: unknown) =>
+        log.warn('failed to reset the connections of a fenced Pod', { error: errorMessageOf(error) }),
+      );
     await dataplane.detachPod(uid);
     await csi?.unpublish(uid);
     await remove(pod);

@@ -28,6 +28,7 @@ import { indexByService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { addressesAnnouncedBy, ANNOUNCE_MS } from './announcements.ts';
 import { createDebouncedApplier, type DebouncedApplier } from './applier.ts';
+import { createLostConnectionSweeper } from './lost-connections.ts';
 import {
   hostAddressOfNode,
   isNodeReadyAndReachable,
@@ -155,6 +156,8 @@ export function createServiceProxy(options: ProxyOptions): ServiceProxy {
       effect: 'Pods on this machine may not reach Pods on other machines.',
     },
   });
+  const sweeper =
+    dataplane.resets && createLostConnectionSweeper({ clock, log, nodeName, nodes, resets: dataplane.resets });
   let isStopped = false;
   let isSynced = false;
 
@@ -213,7 +216,7 @@ export function createServiceProxy(options: ProxyOptions): ServiceProxy {
 
   return {
     start() {
-      for (const copy of [services, slices, nodes, policies]) copy.start();
+      for (const part of [services, slices, nodes, policies, sweeper]) part?.start();
       own().catch((error: unknown) => {
         if (!isStopped)
           log.error(
@@ -227,7 +230,7 @@ export function createServiceProxy(options: ProxyOptions): ServiceProxy {
     repair: () => rules.repair(),
     async stop() {
       isStopped = true;
-      for (const part of [rules, routes, balancers, services, slices, nodes, policies]) part.stop();
+      for (const part of [rules, routes, balancers, sweeper, services, slices, nodes, policies]) part?.stop();
       await dataplane.release();
     },
   };

@@ -166,3 +166,34 @@ test('the Service rules are applied again at once when the data plane reports th
   t.is(host.services.length, 1);
   await proxy.stop();
 });
+
+test('connections are reset only with a machine that is silent, for a minute, and not once it has returned', async (t) => {
+  const { admin, clock, log, run, world } = await apiFixture();
+  const swept: string[] = [];
+  const note = (what: string): Promise<void> => Promise.resolve(void swept.push(what));
+  const dataplane = { ...createSimDataplane(createSimDataplaneHost()), resets: { withRange: note, ofPod: note } };
+  await dataplane.prepareNode(NETWORK);
+  for (const at of [1, 2]) {
+    const metadata = { name: `n${at}`, annotations: { 'kontiki/machine-address': `192.0.2.${at}` } };
+    const spec = { podCIDR: `10.1.${at}.0/24`, podCIDRs: [`10.1.${at}.0/24`] };
+    await run(admin.create(NODES, { metadata, spec } as KubeObject));
+  }
+  const random = createSimRandom(createPrng(3));
+  const proxy = createServiceProxy({ client: admin, clock, log, random, dataplane, nodeName: 'n1' });
+  proxy.start();
+  async function sweptWithin(ms: number, { name = 'n2', ready = 'Unknown', reason = 'MachineSilent' } = {}) {
+    const conditions = [
+      { type: 'Ready', status: ready },
+      { type: 'KontikiMachineLost', status: 'True', reason },
+    ];
+    await run(admin.patch(NODES, name, { type: 'merge', body: { status: { conditions } } }, { subresource: 'status' }));
+    await runFor(world, ms);
+    return swept.splice(0);
+  }
+  t.deepEqual(await sweptWithin(90_000, { name: 'n1' }), []);
+  t.deepEqual(await sweptWithin(5000, { reason: 'NodeSilent' }), []);
+  t.deepEqual(await sweptWithin(1000), ['10.1.2.0/24']);
+  t.deepEqual(await sweptWithin(5000, { ready: 'True' }), []);
+  t.is((await sweptWithin(600_000)).length, 30);
+  await proxy.stop();
+});

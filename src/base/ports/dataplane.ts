@@ -292,6 +292,8 @@ export interface Dataplane {
   announce(ips: readonly string[]): Promise<void>;
   /** Absent where a node cannot hold further addresses. */
   siteAddress?: SiteAddressAnnouncer;
+  /** Absent where a node cannot reset the connections of Pods. */
+  resets?: ConnectionResets | undefined;
   /** Serve these health checks to load balancers; only the owner calls it. */
   applyHealthChecks(checks: readonly LoadBalancerHealthCheck[]): Promise<void>;
   /** Replace all policies for the Pods of this node. Each node calls it for its own Pods. */
@@ -307,6 +309,14 @@ export interface Dataplane {
    * Removes everything that this cluster created (veths, tables, addresses). It is called on a clean `kontiki down`.
    */
   removeAll(): Promise<void>;
+}
+
+/** Ends TCP connections whose other end would never say that it is gone. Each node does so for its own Pods. */
+export interface ConnectionResets {
+  /** Resets the connections of this node's Pods and of its machine with a Pod range, also those through Services. */
+  withRange(podCidr: string): Promise<void>;
+  /** Resets the connections of a Pod of this node, which is about to lose its network. */
+  ofPod(podUid: string): Promise<void>;
 }
 
 /** The ports that the Ingress proxy has open at the sites' address. */

@@ -91,13 +91,15 @@ export function createConntrackFlowCleaner(
       const flows = findStaleUdpFlows(await flowsTo(udp, program, which), udp, ownIps);
       stale.push(...flows.map((flow) => [...which, ...flow]));
     }
-    for (const which of stale.slice(0, DELETIONS_MAX)) {
-      await runSystemCommand(program, ['-D', ...which]).catch((error: unknown) => {
-        // The flow expired in the meantime.
-        if (!(isFault(error) && error.message.includes('0 flow entries'))) throw error;
-      });
-    }
+    for (const which of stale.slice(0, DELETIONS_MAX)) await deleteConntrackFlows(program, which);
     // Flows beyond the limit, and flows whose deletion failed, are retried when the rules are next repaired.
     if (stale.length <= DELETIONS_MAX) cleaned = wanted;
   };
+}
+
+export async function deleteConntrackFlows(program: string, which: readonly string[]): Promise<void> {
+  await runSystemCommand(program, ['-D', ...which]).catch((error: unknown) => {
+    // The flow expired in the meantime.
+    if (!(isFault(error) && error.message.includes('0 flow entries'))) throw error;
+  });
 }

@@ -19,6 +19,8 @@ export interface PodNetworkLinks {
   /** Connects a Pod. Idempotent. */
   attach(pod: PodNetworkAttachment, network: NodeNetwork): Promise<void>;
   detach(podUid: string, network: NodeNetwork): Promise<void>;
+  /** Returns an attached Pod that still has its network namespace. */
+  find(isMeant: (pod: PodNetworkAttachment) => boolean): PodNetworkAttachment | undefined;
   /** Restores missing links and routes. It starts no process while everything is in place. */
   repair(network: NodeNetwork): Promise<void>;
 }
@@ -63,6 +65,8 @@ export function createPodNetworkLinks(options: {
         const device = podDeviceName(clusterId, podUid);
         if (hasNetworkDevice(device)) await runSystemCommand(tools.ip, ['link', 'del', 'dev', device]);
       }),
+    find: (isMeant) =>
+      attached.values().find(({ pod, namespace }) => isMeant(pod) && namespaceOf(pod) === namespace)?.pod,
     async repair(network) {
       const there = routed();
       const failures: unknown[] = [];

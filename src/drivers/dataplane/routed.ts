@@ -9,6 +9,7 @@ import type { Dataplane, NetworkCheckResult, NodeNetwork } from '#src/base/ports
 import type { Log } from '#src/base/ports/log.ts';
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createAddressAnnouncer, createSiteAddressAnnouncer } from './announcer.ts';
+import { createConnectionResets } from './connection-resets.ts';
 import { createConntrackFlowCleaner } from './conntrack.ts';
 import { createHealthCheckServers } from './health-checks.ts';
 import { createDataplaneLock, type DataplaneLock } from './ownership.ts';
@@ -280,6 +281,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       }),
     announce: (ips) => asOwner('announces addresses', () => announcer.apply(known(), ips)),
     siteAddress,
+    resets: createConnectionResets(tools.nsenter, links, known),
     applyHealthChecks(checks) {
       health.apply(ended || !ownership?.owns() ? [] : checks);
       return Promise.resolve();
