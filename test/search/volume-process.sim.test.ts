@@ -118,3 +118,18 @@ for (const [index, fault] of DISK_FAULTS.entries())
       t.is(run.broken, undefined);
     },
   );
+
+test.serial('a volume gets an extra copy while a node is away, and has two again after its return', async (t) => {
+  const run = await createVolumeProcessSimWorld(createSimHost).begin({ ...SETUP, seed: 2 }, () => undefined);
+  t.teardown(() => run.close?.());
+  async function copiesAfter(step: VolumeProcessSimStep): Promise<string[]> {
+    await run.take(step);
+    return run.tell(step).split('copies on ')[1]!.split(', ');
+  }
+  const [first = '', second = ''] = await copiesAfter({ do: 'heal' });
+  await run.take({ do: 'fault', kind: 'long-away', node: second, lastsMs: 80_000 });
+  const third = ['n1', 'n2', 'n3'].find((node) => node !== first && node !== second);
+  t.deepEqual(await copiesAfter({ do: 'pass', ms: 60_000 }), [first, `${second} (behind)`, third]);
+  t.is((await copiesAfter({ do: 'heal' })).length, 2);
+  t.is(run.broken, undefined);
+});

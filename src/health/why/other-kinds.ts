@@ -58,7 +58,9 @@ function explainCopies(volume: PersistentVolume, state: string, sources: Explana
     state: `${state}; ${loss}`,
     waitsFor: `${missing.join(', ')}: it has ${whole.length} of ${wanted} copies`,
     remedy:
-      away.length > 0 ? `start ${away.join(' and ')} again; after 10 minutes another node gets the copy` : undefined,
+      away.length > 0
+        ? `start ${away.join(' and ')} again; after ${wanted < 3 ? 'two' : '10'} minutes another node gets the copy`
+        : undefined,
     // A new copy is filled without anybody's help.
     problem:
       away.length > 0 || copies.length < wanted

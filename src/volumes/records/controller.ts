@@ -20,6 +20,7 @@ import {
   type VolumeCopyCommand,
   type VolumeCopyCandidateNode,
 } from './placement.ts';
+import { planVolumeCopyReplacement } from './replacement.ts';
 import { checkAgentVolumeChange } from './allowed-changes.ts';
 import { createVolumeRecordAudit, type VolumeRecordAudit } from './audit.ts';
 import {
@@ -275,14 +276,20 @@ export function createVolumesController(options: {
       const found = await rooms();
       for (const stored of needy) {
         const record = auditVolumeRecord(stored, reportedCopyMetadata(stored, found));
-        const copies = replaceLostVolumeCopies(record, { awayMs, places: placesOf(found) });
-        if (copies === undefined) continue;
+        const places = placesOf(found);
+        const copies = replaceLostVolumeCopies(record, { awayMs, places });
+        const confirmed = confirmedVolumeCopies(record, found);
+        const missing = found.get(record.writer ?? '')?.states[record.id]?.missing ?? {};
+        const to = copies
+          ? { ...record, copies }
+          : planVolumeCopyReplacement(record, { awayMs, places, confirmed, missing });
+        if (to === undefined) continue;
         const { id, revision = 0 } = record;
         try {
-          await records.change({ id, revision, to: { ...record, copies } }, true);
+          await records.change({ id, revision, to }, true);
           log.info('changed which nodes hold the copies of a volume', {
             volume: id,
-            nodes: copies.map((copy) => copy.node).join(' '),
+            nodes: to.copies.map((copy) => copy.node).join(' '),
           });
         } catch (error) {
           log.debug('failed to change which nodes hold the copies of a volume', {

@@ -11,7 +11,7 @@ import {
 } from '#src/volumes/record.ts';
 import { VOLUME_COPIES_MAX } from './lineage.ts';
 
-/** A copy whose node has been unreachable for this long is recreated on another node. */
+/** A copy whose node has been unreachable for this long is given up. Its replacement may begin sooner (replacement.ts). */
 export const VOLUME_COPY_REPLACE_DELAY_MS = 600_000;
 
 /** A node whose volume process can host copies. */

@@ -78,6 +78,7 @@ function lackingOf(sim: VolumeProcessSim, claim: SimVolumeClaim): string | undef
   if (record.writer !== wantedOn) return shown(`has the writer ${record.writer}`);
   if (record.cluster !== sim.clusterId) return shown('is not compared with its copies');
   if (record.copies.length < Math.min(record.wanted, sim.nodes.length)) return shown('lacks a copy');
+  if (record.copies.length > record.wanted) return shown('has a surplus copy');
   for (const copy of view.copies) {
     const { node, state, isThere, lastSnapshots: _last, damage, ...troubles } = copy;
     if (damage !== undefined && !mayHaveDamage(sim) && !sim.lostDataFiles.has(`${node}/${id}`))

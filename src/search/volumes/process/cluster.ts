@@ -15,6 +15,7 @@ import {
   type VolumeClusterClient,
 } from '#src/volumes/records/messages.ts';
 import { VOLUME_COPY_REPLACE_DELAY_MS } from '#src/volumes/records/placement.ts';
+import { VOLUME_EXTRA_COPY_DELAY_MS } from '#src/volumes/records/replacement.ts';
 import { createVolumeRecords, type VolumeRecords } from '#src/volumes/records/records.ts';
 import { buildVolumeView } from '#src/volumes/records/reports.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
@@ -322,8 +323,9 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
       isAttached: (id, node) => this.claims.get(id)?.attachedTo === node,
       isClaimed: (id) => this.claims.has(id),
     }));
-    const awayMs = (node: string): number =>
-      this.reaches(node) ? 0 : this.longAway.has(node) ? VOLUME_COPY_REPLACE_DELAY_MS : 1;
+    // In half of the setups a long absence ends before its copies are given up, so that they return beside an extra one.
+    const longMs = this.setup.seed % 2 === 0 ? VOLUME_EXTRA_COPY_DELAY_MS : VOLUME_COPY_REPLACE_DELAY_MS;
+    const awayMs = (node: string): number => (this.reaches(node) ? 0 : this.longAway.has(node) ? longMs : 1);
     const auditAndRepair = async (): Promise<void> => {
       if (this.#markNow() === undefined) return;
       await controller.audit(awayMs);

@@ -1,0 +1,81 @@
+/**
+ * Gives a volume its redundancy back soon after a machine has failed, without giving up on that machine. Pure.
+ *
+ * Nobody can tell a slow reboot from a death. So another node gets an extra copy, while the absent one stays in the record
+ * until placement.ts removes it. If its node returns first, it needs only what was written meanwhile, and the unfinished
+ * extra copy is dropped.
+ */
+import { currentVolumeCopyMismatch, type VolumeCopy, type VolumeRecord } from '#src/volumes/record.ts';
+import { VOLUME_COPIES_MAX } from './lineage.ts';
+import {
+  addOrRemoveVolumeCopy,
+  chooseNodesForVolumeCopies,
+  snapshotsOnlyOnNode,
+  type VolumeCopyCandidateNode,
+} from './placement.ts';
+
+/** Most reboots take less, and then nothing is copied at all. */
+export const VOLUME_EXTRA_COPY_DELAY_MS = 90_000;
+
+export interface VolumeReplacementFacts {
+  awayMs: (node: string) => number;
+  /** The nodes that answer. */
+  places: readonly VolumeCopyCandidateNode[];
+  /** The nodes that have confirmed their in-sync copy. */
+  confirmed: readonly string[];
+  /** The number of regions that each copy lacks, as far as the writer knows. */
+  missing: Readonly<Record<string, number | undefined>>;
+}
+
+/** Returns the record after the next step, or undefined if there is none. */
+export function planVolumeCopyReplacement(
+  record: VolumeRecord,
+  facts: VolumeReplacementFacts,
+): VolumeRecord | undefined {
+  // If the copies differ, an administrator must choose among them.
+  if (facts.confirmed.length === 0 || currentVolumeCopyMismatch(record) !== undefined) return undefined;
+  if (record.copies.length > record.wanted) return withoutSurplusCopy(record, facts);
+  const isOverdue = ({ node, state }: VolumeCopy): boolean =>
+    facts.awayMs(node) >= VOLUME_EXTRA_COPY_DELAY_MS && (state === 'behind' || !facts.confirmed.includes(node));
+  if (record.copies.length >= VOLUME_COPIES_MAX || !record.copies.some(isOverdue)) return undefined;
+  const extra = newCopyOf(record, facts);
+  return extra && { ...record, copies: [...record.copies, extra] };
+}
+
+function newCopyOf(
+  { copies, bytes }: VolumeRecord,
+  { places, awayMs }: VolumeReplacementFacts,
+): VolumeCopy | undefined {
+  const taken = copies.map(({ node }) => places.find((place) => place.node === node) ?? { node, freeBytes: 0 });
+  const fit = places.filter(({ node }) => awayMs(node) === 0);
+  const [place] = chooseNodesForVolumeCopies(fit, { bytes, count: 1, taken });
+  return place && { node: place.node, state: 'behind' };
+}
+
+/** A copy that returns is not dropped before it is in sync: it may turn out to have writes that must be set aside. */
+function withoutSurplusCopy(record: VolumeRecord, facts: VolumeReplacementFacts): VolumeRecord | undefined {
+  const { copies, writer } = record;
+  const { awayMs, confirmed, missing } = facts;
+  if (copies.every(({ node }) => confirmed.includes(node))) {
+    const remote = copies.filter(({ node }) => node !== writer);
+    const surplus = remote.find(({ node }) => awayMs(node) > 0) ?? remote.at(-1)!;
+    return withoutCopy(record, surplus.node, facts);
+  }
+  const extra = copies.at(-1)!;
+  const isUnfinished = extra.state === 'behind' && extra.since === undefined;
+  const isAhead = ({ node }: VolumeCopy): boolean =>
+    awayMs(node) === 0 && (confirmed.includes(node) || (missing[node] ?? Infinity) < (missing[extra.node] ?? 0));
+  return isUnfinished && copies.slice(0, -1).every(isAhead) ? withoutCopy(record, extra.node, facts) : undefined;
+}
+
+/** Removes a copy as an administrator could without `--force`. Returns undefined if that would lose anything. */
+function withoutCopy(
+  record: VolumeRecord,
+  node: string,
+  { places, confirmed }: VolumeReplacementFacts,
+): VolumeRecord | undefined {
+  const others = places.filter((place) => place.node !== node && confirmed.includes(place.node));
+  if (others.length === 0 || snapshotsOnlyOnNode(record, node, (one) => confirmed.includes(one)).length > 0)
+    return undefined;
+  return { ...addOrRemoveVolumeCopy(record, { remove: node }, others), wanted: record.wanted };
+}

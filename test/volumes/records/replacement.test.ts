@@ -1,0 +1,52 @@
+/** Tests when a volume gets an extra copy, and which copy goes again. */
+import test from 'ava';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import { planVolumeCopyReplacement } from '#src/volumes/records/replacement.ts';
+
+interface Scene {
+  away?: Record<string, number>;
+  missing?: Record<string, number>;
+  record?: Partial<VolumeRecord>;
+}
+
+const ONLY_ON_C = [{ id: 's', at: '', bytes: 1, nodes: ['c'] }];
+
+/** A capital letter is an in-sync copy, and a small one is behind. The writer is a. */
+const CASES: [title: string, before: string, scene: Scene, after: string | undefined][] = [
+  ['a reboot of a minute copies nothing', 'Ab', { away: { b: 60_000 } }, undefined],
+  ['after 90 s another node gets an extra copy', 'Ab', { away: { b: 90_000 } }, 'Abc'],
+  ['so it does if no writer has marked the absent copy', 'AB', { away: { b: 90_000 } }, 'ABc'],
+  ['nothing is copied without an in-sync copy that answers', 'aB', { away: { b: 90_000 } }, undefined],
+  ['the absent copy stays beside the finished one', 'AbC', { away: { b: 200_000 } }, undefined],
+  ['a slow reboot ends the full copy', 'Abc', { missing: { b: 10, c: 9000 } }, 'Ab'],
+  ['a return with an empty disk does not', 'Abc', { missing: { b: 9000, c: 10 } }, undefined],
+  ['a returned copy is compared before any goes', 'AbC', {}, undefined],
+  ['the surplus goes when all are in sync', 'ABC', {}, 'AB'],
+  ["the writer's own copy stays", 'BCA', {}, 'BA'],
+  ['the only holder of a snapshot stays', 'ABC', { record: { snapshots: ONLY_ON_C } }, undefined],
+  ['copies that differ stay', 'ABC', { record: { mismatch: { nodes: ['a', 'b', 'c'], regions: 1 } } }, undefined],
+];
+
+for (const [title, before, { away = {}, missing = {}, ...scene }, after] of CASES)
+  test(`replacing volume copies: ${title}`, (t) => {
+    const copiesOf = (letters: string): VolumeRecord['copies'] =>
+      letters.split('').map((letter) => ({ node: letter.toLowerCase(), state: letter < 'a' ? 'whole' : 'behind' }));
+    const record = {
+      id: 'v',
+      bytes: 1,
+      wanted: 2,
+      generation: 1,
+      writer: 'a',
+      snapshots: [],
+      copies: copiesOf(before),
+      ...scene.record,
+    };
+    const there = ['a', 'b', 'c'].filter((node) => away[node] === undefined);
+    const next = planVolumeCopyReplacement(record, {
+      awayMs: (node) => away[node] ?? 0,
+      places: there.map((node) => ({ node, freeBytes: 9 })),
+      confirmed: there.filter((node) => before.includes(node.toUpperCase())),
+      missing,
+    });
+    t.deepEqual(next, after === undefined ? undefined : { ...record, copies: copiesOf(after) });
+  });
