@@ -39,6 +39,7 @@ const TITLES: Readonly<Record<string, string>> = {
   UnfitVisit: 'Visits cannot check it',
   UnprotectedData: 'Data is not protected',
   Unschedulable: 'Fits on no node',
+  VolumeLeaseExpired: 'Cut off from its volume',
   WrongName: 'Certificate is for another host',
   WrongPage: 'Shows the wrong page',
 };

@@ -286,6 +286,21 @@ test('a container whose volume is unmounted is stopped, and starts only when the
   t.is(l.driver.fileSystems.size, 1);
 });
 
+for (const [isFenced, reason] of [
+  [false, 'FailedMount'],
+  [true, 'VolumeLeaseExpired'],
+] as const)
+  test(`a container whose volume cannot be mounted again waits with ${reason}, and blames no setting`, async (t) => {
+    const l = await csiLab(t, REPLICATED_VOLUME_DRIVER, (runtime) => ({ ...runtime, isFenced: () => isFenced }));
+    await l.addVolume('data');
+    await l.addPod('db', 'data');
+    await l.pass(12_000);
+    l.driver.hangs = (method) => method === 'NodeStageVolume';
+    l.driver.fileSystems.clear();
+    await l.pass(300_000);
+    t.like((await l.pod('db')).status?.containerStatuses?.[0]?.state?.waiting, { reason });
+  });
+
 test('a Pod is not ready while the lease of its volume has expired, and is not restarted for that', async (t) => {
   let isFenced = false;
   const l = await csiLab(t, REPLICATED_VOLUME_DRIVER, (runtime) => ({ ...runtime, isFenced: () => isFenced }));

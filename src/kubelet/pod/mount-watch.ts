@@ -59,7 +59,7 @@ export class PodVolumeMountWatch {
     this.#startedOn.delete(tracked);
   }
 
-  /** Remounts missing volumes before a container starts. Faults: KUBELET_VOLUME if the container must not start. */
+  /** Remounts missing volumes before a container starts. Faults: KUBELET_VOLUME_UNUSABLE if the container must not start. */
   async beforeStart(tracked: TrackedContainer): Promise<void> {
     const { csi } = this.#kubelet;
     if (csi === undefined) return;
@@ -73,7 +73,12 @@ export class PodVolumeMountWatch {
       try {
         found.set(name, await csi.confirm(path));
       } catch (error) {
-        throw new Fault('KUBELET_VOLUME', `volume "${name}" cannot be used: ${errorMessageOf(error)}`, 'later', error);
+        throw new Fault(
+          'KUBELET_VOLUME_UNUSABLE',
+          `volume "${name}" cannot be used: ${errorMessageOf(error)}`,
+          'later',
+          error,
+        );
       }
     this.#watch(tracked, new Map(this.#volumesOf(tracked).map(([name]) => [name, found.get(name)])));
   }

@@ -16,7 +16,7 @@ const isWritten = (volume: Volume | undefined): boolean =>
 const isReadOnly = (volume: Volume | undefined): boolean =>
   volume?.persistentVolumeClaim?.readOnly === true || volume?.image !== undefined || isWritten(volume);
 
-/** The block volumes of a container, as devices. Faults: KUBELET_CONFIG. */
+/** The block volumes of a container, as devices. Faults: KUBELET_CONFIG, KUBELET_VOLUME_UNUSABLE. */
 export function volumeDevicesOf(
   pod: Pod,
   container: Container,
@@ -24,13 +24,14 @@ export function volumeDevicesOf(
 ): NonNullable<ContainerSpec['devices']> {
   return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
     const hostPath = volumes.get(name);
-    if (hostPath === undefined) throw new Fault('KUBELET_CONFIG', `volume "${name}" is not mounted yet`, 'later');
+    if (hostPath === undefined)
+      throw new Fault('KUBELET_VOLUME_UNUSABLE', `volume "${name}" is not mounted yet`, 'later');
     const isRead = isReadOnly(pod.spec?.volumes?.find((volume) => volume.name === name));
     return { hostPath, containerPath: devicePath, permissions: isRead ? 'r' : 'mrw' };
   });
 }
 
-/** The mounts of a container. `volumes` maps each volume to its path on this host. Faults: KUBELET_CONFIG. */
+/** The mounts of a container. `volumes` maps each volume to its path on this host. Faults: KUBELET_CONFIG, KUBELET_VOLUME_UNUSABLE. */
 export function buildContainerMounts(
   pod: Pod,
   container: Container,
@@ -38,7 +39,8 @@ export function buildContainerMounts(
 ): ContainerMount[] {
   return (container.volumeMounts ?? []).map((mount) => {
     const hostPath = volumes.get(mount.name);
-    if (hostPath === undefined) throw new Fault('KUBELET_CONFIG', `volume "${mount.name}" is not mounted yet`, 'later');
+    if (hostPath === undefined)
+      throw new Fault('KUBELET_VOLUME_UNUSABLE', `volume "${mount.name}" is not mounted yet`, 'later');
     const subPath = mount.subPathExpr ? expandSubPathExpr(mount.subPathExpr, env) : mount.subPath;
     if (subPath?.startsWith('/') || subPath?.split('/').includes('..'))
       throw new Fault('KUBELET_CONFIG', `subPath "${subPath}" must be a path below the volume, without ".."`, 'later');

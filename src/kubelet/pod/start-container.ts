@@ -132,6 +132,11 @@ export async function pullAndStartContainer(
       // The same attempt is retried, so a container that did not start must neither block the retry nor start later.
       await discard(kubelet, made).catch(() => (leftover = made));
     }
+    const reason = volumeReasonOf(error, () => runtime.isFenced?.(options.pod.metadata.uid ?? '') === true);
+    if (reason !== undefined) {
+      event('Warning', 'Failed', `Error: ${errorMessageOf(error)}`);
+      return { ok: false, reason, message: errorMessageOf(error), leftover };
+    }
     // The process runtime finds out only at this point that it cannot run an image without a command.
     if (!isFault(error, 'RUNTIME_IMAGE_PULL')) reportImage();
     return { ...failure(options, step, error), leftover };
@@ -150,6 +155,12 @@ async function endedAtStart(
   if (!isFault(error, 'RUNTIME_START_FAILED') || error.retry !== 'never') return undefined;
   const state = await kubelet.runtime.inspectContainer(id).catch(() => undefined); // A container that was removed in the meantime counts as never created.
   return state?.state === 'exited' ? state : undefined;
+}
+
+/** Returns the waiting reason of a container that only waits for a volume. Nothing in its Pod is at fault. */
+function volumeReasonOf(error: unknown, isFenced: () => boolean): string | undefined {
+  if (isFault(error, 'KUBELET_VOLUME_UNUSABLE')) return isFenced() ? 'VolumeLeaseExpired' : 'FailedMount';
+  return isFault(error, 'RUNTIME_REFUSED') && isFenced() ? 'VolumeLeaseExpired' : undefined;
 }
 
 /** Removes a container that may already be gone. */
