@@ -139,11 +139,6 @@ export function defineNodeController(
       const silentMs = health.silentMs(name);
       if (isReady(node) && silentMs < graceMs(name)) health.recovered(name);
       else health.unwell.add(name);
-      // Until its Lease has expired, a lost machine gives up only the Pods that none of their volumes would still serve.
-      const isEarly = graceMs(name) < leaseGraceMs(name) && silentMs < leaseGraceMs(name);
-      const isMovable = (pod: Pod): boolean =>
-        isPodMovable(context, pod) && (!isEarly || hasOnlyFenceableClaims(context, pod));
-      const isOnlyForStateless = graceMs(name) < leaseGraceMs(name) && leaseGraceMs(name) >= config.nodeMonitorGraceMs;
       return {
         node,
         pods: pods.byIndex(BY_NODE_NAME_INDEX, name),
@@ -152,10 +147,7 @@ export function defineNodeController(
         graceMs: graceMs(name),
         taintedMs: (taint) => health.taintedMs(node, taint),
         podEvictionMs: config.podEvictionMs,
-        ...(context.wholeCopies === undefined ? {} : { isMovable }),
-        leavesAtOnce: (pod) => isMachineLost(node) && replacesStatelessAtOnce(config) && isPodStateless(informers, pod),
-        ...(isOnlyForStateless && { leaseExpiredMs: silentMs - leaseGraceMs(name) }),
-        canFence: (pod) => canFencePod(context, pod),
+        ...earlyEvictionRules(context, node, { silentMs, graceMs: graceMs(name), leaseGraceMs: leaseGraceMs(name) }),
         turn: () => health.turnOf(node),
       };
     },
@@ -214,6 +206,26 @@ export function defineNodeController(
       },
     },
   });
+}
+
+/** Says which Pods need not wait out their default toleration. */
+function earlyEvictionRules(
+  context: ControllerContext,
+  node: Node,
+  { silentMs, graceMs, leaseGraceMs }: Record<'silentMs' | 'graceMs' | 'leaseGraceMs', number>,
+): Pick<NodeInput, 'isMovable' | 'canFence' | 'leavesAtOnce' | 'leaseExpiredMs'> {
+  const { config, informers } = context;
+  // Until its Lease has expired, a lost machine gives up only the Pods that none of their volumes would still serve.
+  const isEarly = graceMs < leaseGraceMs && silentMs < leaseGraceMs;
+  const isMovable = (pod: Pod): boolean =>
+    isPodMovable(context, pod) && (!isEarly || hasOnlyFenceableClaims(context, pod));
+  const isOnlyForStateless = graceMs < leaseGraceMs && leaseGraceMs >= config.nodeMonitorGraceMs;
+  return {
+    ...(context.wholeCopies === undefined ? {} : { isMovable }),
+    canFence: (pod) => canFencePod(context, pod),
+    leavesAtOnce: (pod) => isMachineLost(node) && replacesStatelessAtOnce(config) && isPodStateless(informers, pod),
+    ...(isOnlyForStateless && { leaseExpiredMs: silentMs - leaseGraceMs }),
+  };
 }
 
 function wakesOf(health: NodeHealth, graceMs: (name: string) => number): ReconcileWakeSource {

@@ -39,7 +39,8 @@ export function createConnectionResets(
   links: Pick<PodNetworkLinks, 'find'>,
   network: () => NodeNetwork,
 ): ConnectionResets | undefined {
-  const [conntrack, ss] = [findProgram('conntrack'), findProgram('ss')];
+  const conntrack = findProgram('conntrack');
+  const ss = findProgram('ss');
   if (conntrack === undefined || ss === undefined) return undefined;
   const tools = { conntrack, ss, nsenter };
   function namespaceOf(ip: string): string | undefined {
