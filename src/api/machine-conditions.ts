@@ -1,6 +1,6 @@
 /** The Node conditions that hold the leader's verdict on a machine (src/node/leader/machine-verdict.ts). Pure. */
 import { MACHINE_LOST_CONDITION } from './node-grace.ts';
-import { findCondition } from './object.ts';
+import { findCondition, isConditionTrue } from './object.ts';
 import type { Node } from './objects/node.ts';
 
 /** The reasons for which a machine is lost, with their messages. Only the first shows that nothing reaches its Pods. */
@@ -18,6 +18,18 @@ export function machineLossOf(node: Node | undefined): MachineLoss | undefined {
   if (status !== 'True') return undefined;
   return Object.hasOwn(MACHINE_LOSSES, reason) ? (reason as MachineLoss) : 'NodeSilent';
 }
+
+/** The condition of a machine that answers, but has been clearly worse than its peers. Its reason names the cause. */
+export const MACHINE_DEGRADED_CONDITION = 'KontikiMachineDegraded';
+
+export const MACHINE_DEGRADATIONS = {
+  SlowDisk: 'its disk has been much slower than those of the other machines, with the same writes',
+} as const;
+
+export type MachineDegradation = keyof typeof MACHINE_DEGRADATIONS;
+
+export const isMachineDegraded = (node: Node | undefined): boolean =>
+  isConditionTrue(node?.status?.conditions, MACHINE_DEGRADED_CONDITION);
 
 /** Whether the node controller has found the node unresponsive, and its kubelet has not reported since. */
 export const isNodeUnresponsive = ({ status }: Node): boolean =>

@@ -39,6 +39,8 @@ export function watchMachines(
     log: ports.log,
     prober: ports.prober,
     nodeGraceMs: config.times.nodeGraceMs,
+    avoidsDegraded: config.avoidDegradedMachines !== false,
+    slowDiskOf: (name) => volumes.slowDiskOf(name),
     leaderTerm() {
       const { role, term } = replica.members.status();
       return role === 'leader' ? term : undefined;

@@ -2,7 +2,7 @@
  * Tests that the simulator's search over real volume processes finds no violation in the current code, and that its
  * runs replay.
  */
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { createPrng } from '#src/sim/random.ts';
 import { replaySimCase } from '#src/search/finding.ts';
@@ -119,17 +119,35 @@ for (const [index, fault] of DISK_FAULTS.entries())
     },
   );
 
-test.serial('a volume gets an extra copy while a node is away, and has two again after its return', async (t) => {
+/** Begins a run with two copies on three nodes. */
+async function watchCopies(t: ExecutionContext) {
   const run = await createVolumeProcessSimWorld(createSimHost).begin({ ...SETUP, seed: 2 }, () => undefined);
   t.teardown(() => run.close?.());
   async function copiesAfter(step: VolumeProcessSimStep): Promise<string[]> {
     await run.take(step);
+    t.is(run.broken, undefined);
     return run.tell(step).split('copies on ')[1]!.split(', ');
   }
   const [first = '', second = ''] = await copiesAfter({ do: 'heal' });
+  return {
+    run,
+    copiesAfter,
+    first,
+    second,
+    third: ['n1', 'n2', 'n3'].find((node) => node !== first && node !== second),
+  };
+}
+
+test.serial('a volume gets an extra copy while a node is away, and has two again after its return', async (t) => {
+  const { run, copiesAfter, first, second, third } = await watchCopies(t);
   await run.take({ do: 'fault', kind: 'long-away', node: second, lastsMs: 80_000 });
-  const third = ['n1', 'n2', 'n3'].find((node) => node !== first && node !== second);
   t.deepEqual(await copiesAfter({ do: 'pass', ms: 60_000 }), [first, `${second} (behind)`, third]);
   t.is((await copiesAfter({ do: 'heal' })).length, 2);
-  t.is(run.broken, undefined);
+});
+
+test.serial("a copy leaves a degraded machine under its Pod's writes, and does not move back", async (t) => {
+  const { run, copiesAfter, first, second, third } = await watchCopies(t);
+  await run.take({ do: 'fault', kind: 'slow-disk', node: first, lastsMs: 80_000 });
+  t.deepEqual(await copiesAfter({ do: 'pass', ms: 60_000 }), [second, third]);
+  t.deepEqual(await copiesAfter({ do: 'heal' }), [second, third]);
 });

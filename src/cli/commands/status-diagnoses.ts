@@ -26,7 +26,8 @@ export async function fetchDiagnoses(
 
 /** Whether the lines about members, evictions and copies leave a diagnosis unsaid. */
 export const isBeyondClusterLines = ({ kind, state, isAlert }: ObjectIssue): boolean =>
-  isAlert === true || (kind === 'Node' ? state === 'Cordoned' : !SHOWN_ELSEWHERE.includes(state));
+  isAlert === true ||
+  (kind === 'Node' ? state === 'Cordoned' || state === 'SlowDisk' : !SHOWN_ELSEWHERE.includes(state));
 
 export function describeDiagnoses({
   diagnoses,

@@ -1,5 +1,12 @@
 /** Collects the evidence about each machine on the leader, and stores its verdict (machine-verdict.ts) on its Node. */
-import { isNodeUnresponsive, MACHINE_LOSSES, machineLossOf } from '#src/api/machine-conditions.ts';
+import {
+  isMachineDegraded,
+  isNodeUnresponsive,
+  MACHINE_DEGRADATIONS,
+  MACHINE_DEGRADED_CONDITION,
+  MACHINE_LOSSES,
+  machineLossOf,
+} from '#src/api/machine-conditions.ts';
 import { MACHINE_LOST_CONDITION } from '#src/api/node-grace.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -19,6 +26,8 @@ export interface MachineMonitorOptions extends MachineProbeOptions {
   client: Client;
   log: Log;
   nodeGraceMs: number;
+  avoidsDegraded: boolean;
+  slowDiskOf: (name: string) => MachineEvidence['slowDisk'];
   /** Returns the term while this node leads. */
   leaderTerm: () => number | undefined;
   /** Returns all servers and agents, this one too. */
@@ -27,9 +36,10 @@ export interface MachineMonitorOptions extends MachineProbeOptions {
 }
 
 export function createMachineMonitor(options: MachineMonitorOptions): PeriodicLoop {
-  const { client, clock, nodeGraceMs } = options;
+  const { client, clock, nodeGraceMs, avoidsDegraded } = options;
   const log = options.log.scope('machines');
   const probes = new MachineProbes(options);
+  const episodes = new Map<string, { count: number; sinceMs: number }>();
   let observedTerm: number | undefined;
 
   const observe = (): (MachinePeer & MachineEvidence)[] =>
@@ -39,6 +49,8 @@ export function createMachineMonitor(options: MachineMonitorOptions): PeriodicLo
       return {
         ...peer,
         ...probes.runsOf(peer.name),
+        slowDisk: options.slowDiskOf(peer.name),
+        episodes: episodes.get(peer.name),
         before: verdictOf(node),
         isUnresponsive: isNodeUnresponsive(node),
       };
@@ -49,17 +61,28 @@ export function createMachineMonitor(options: MachineMonitorOptions): PeriodicLo
     await probes.tryAgents(options.peers());
     const term = options.leaderTerm();
     if (term === undefined) return IDLE_POLL_MS;
-    if (observedTerm !== term) probes.forgetRuns();
+    if (observedTerm !== term) {
+      probes.forgetRuns();
+      episodes.clear();
+    }
     observedTerm = term;
+    for (const name of episodes.keys()) if (options.nodeOf(name) === undefined) episodes.delete(name);
     const silent = observe().filter((machine) => !machine.isHeard && !isKnownToBeGone(machine));
     await probes.probe(silent);
     const machines = observe();
-    const verdicts = judgeMachines(machines, { nowMs: clock.monotonicMs(), nodeGraceMs });
+    const verdicts = judgeMachines(machines, { nowMs: clock.monotonicMs(), nodeGraceMs, avoidsDegraded });
     for (const { name, before } of machines) {
       const verdict = verdicts.get(name)!;
+      // The verdict of an earlier leader gets its full time again.
+      if (before.state === 'degraded') episodes.getOrInsert(name, { count: 1, sinceMs: beganMs });
       if (deepEqual(verdict, before)) continue;
+      let isNews = false;
       for (const condition of conditionsOf(verdict))
-        await found(writeNodeCondition({ client, term, nowMs: clock.wallMs() }, name, condition));
+        if ((await found(writeNodeCondition({ client, term, nowMs: clock.wallMs() }, name, condition))) === true)
+          isNews = true;
+      if (!isNews) continue;
+      if (verdict.state === 'degraded')
+        episodes.set(name, { count: (episodes.get(name)?.count ?? 0) + 1, sinceMs: beganMs });
       log.info('the verdict on a machine has changed', { node: name, ...verdict });
     }
     if (silent.length + options.writers().size === 0) return IDLE_POLL_MS;
@@ -87,23 +110,24 @@ const isKnownToBeGone = ({ before, isUnresponsive }: MachineEvidence): boolean =
 
 function verdictOf(node: Node): MachineVerdict {
   const reason = machineLossOf(node);
-  return reason === undefined ? { state: 'healthy' } : { state: 'lost', reason };
+  if (reason !== undefined) return { state: 'lost', reason };
+  return isMachineDegraded(node) ? { state: 'degraded', reason: 'SlowDisk' } : { state: 'healthy' };
 }
 
+const NOT_LOST = { status: 'False', reason: 'Answers', message: 'this machine is not known to be lost' } as const;
+const NOT_DEGRADED = {
+  status: 'False',
+  reason: 'NotAvoided',
+  message: 'this machine gets work like any other',
+} as const;
+
 function conditionsOf(verdict: MachineVerdict): LeaderNodeCondition[] {
+  const holds = <R extends string>(reason: R, messages: Record<R, string>) =>
+    ({ status: 'True', reason, message: messages[reason] }) as const;
+  const lost = verdict.state === 'lost' ? holds(verdict.reason, MACHINE_LOSSES) : NOT_LOST;
+  const degraded = verdict.state === 'degraded' ? holds(verdict.reason, MACHINE_DEGRADATIONS) : NOT_DEGRADED;
   return [
-    verdict.state === 'lost'
-      ? {
-          type: MACHINE_LOST_CONDITION,
-          status: 'True',
-          reason: verdict.reason,
-          message: MACHINE_LOSSES[verdict.reason],
-        }
-      : {
-          type: MACHINE_LOST_CONDITION,
-          status: 'False',
-          reason: 'Answers',
-          message: 'this machine is not known to be lost',
-        },
+    { type: MACHINE_LOST_CONDITION, ...lost },
+    { type: MACHINE_DEGRADED_CONDITION, ...degraded },
   ];
 }

@@ -5,10 +5,15 @@
  * A verdict is policy, and safety never rests on it: the copies of a volume refuse a replaced writer whatever it says. A
  * wrong one costs a move, and no data.
  */
-import type { MachineLoss } from '#src/api/machine-conditions.ts';
+import type { MachineDegradation, MachineLoss } from '#src/api/machine-conditions.ts';
 import { lostMachineGraceMs } from '#src/api/node-grace.ts';
+import { backoffMs } from '#src/base/backoff.ts';
+import type { SlowDiskRun } from '#src/volumes/records/slow-disks.ts';
 
-export type MachineVerdict = { state: 'healthy' } | { state: 'lost'; reason: MachineLoss };
+export type MachineVerdict =
+  | { state: 'healthy' }
+  | { state: 'degraded'; reason: MachineDegradation }
+  | { state: 'lost'; reason: MachineLoss };
 
 /** An unbroken run of the same observation. */
 export interface ObservationRun {
@@ -18,6 +23,7 @@ export interface ObservationRun {
 
 export interface MachineEvidence {
   name: string;
+  isAgent: boolean;
   /** The verdict that its Node has. */
   before: MachineVerdict;
   /** Whether the leader hears the node's process. */
@@ -28,15 +34,24 @@ export interface MachineEvidence {
   unanswered?: ObservationRun | undefined;
   /** The same for the probes that its volume process has not accepted, if it wrote a volume. */
   unserved?: ObservationRun | undefined;
+  slowDisk?: SlowDiskRun | undefined;
+  /** How often this leader has seen the machine degraded, and when the last time began. */
+  episodes?: { count: number; sinceMs: number } | undefined;
 }
 
 export interface VerdictContext {
   nowMs: number;
   nodeGraceMs: number;
+  avoidsDegraded: boolean;
 }
 
 /** A leader that was stalled itself has waited long, but has seen little. */
 const FAILED_PROBES_MIN = 4;
+const SLOW_FOR_MS = 12_000;
+const SLOW_MEASUREMENTS_MIN = 3;
+/** A machine whose work has moved gives no evidence, so its verdict ends with time. That time doubles with each relapse. */
+const DEGRADED_MS = 600_000;
+const DEGRADED_MS_MAX = 24 * 3_600_000;
 
 export function judgeMachines(
   machines: readonly MachineEvidence[],
@@ -47,7 +62,30 @@ export function judgeMachines(
     const reason = lossOf(machine, context);
     verdicts.set(machine.name, reason === undefined ? { state: 'healthy' } : { state: 'lost', reason });
   }
+  const isLost = ({ name }: MachineEvidence): boolean => verdicts.get(name)?.state === 'lost';
+  // While a server is lost, the cluster needs every machine that it has.
+  if (!context.avoidsDegraded || machines.some((machine) => !machine.isAgent && isLost(machine))) return verdicts;
+  const degraded = findDegraded(
+    machines.filter((machine) => !isLost(machine)),
+    context.nowMs,
+  );
+  if (degraded !== undefined) verdicts.set(degraded.name, { state: 'degraded', reason: 'SlowDisk' });
   return verdicts;
+}
+
+/** At most one machine is degraded. If several are slow at once, the cause is rather one that they share. */
+function findDegraded(machines: readonly MachineEvidence[], nowMs: number): MachineEvidence | undefined {
+  const standing = machines.find(
+    ({ before, slowDisk, episodes: { count, sinceMs } = { count: 1, sinceMs: nowMs } }) => {
+      const lastsMs = backoffMs({ firstMs: DEGRADED_MS, maxMs: DEGRADED_MS_MAX }, count);
+      return before.state === 'degraded' && (slowDisk !== undefined || nowMs - sinceMs < lastsMs);
+    },
+  );
+  if (standing !== undefined) return standing;
+  const [slow, ...others] = machines.filter(({ slowDisk }) => slowDisk !== undefined);
+  if (slow?.slowDisk === undefined || others.length > 0) return undefined;
+  const { sinceMs, lastMs, count } = slow.slowDisk;
+  return count >= SLOW_MEASUREMENTS_MIN && lastMs - sinceMs >= SLOW_FOR_MS ? slow : undefined;
 }
 
 /**

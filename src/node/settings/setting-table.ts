@@ -270,5 +270,9 @@ export const NODE_SETTING_ROWS = {
     check: booleanValidator,
     doc: '`true`: administrators can [inject faults](../fault-experiments.md) into Pods; `kontiki up --faults` sets it',
   },
+  avoidDegradedMachines: {
+    check: booleanValidator,
+    doc: '`false` on every server: no machine is called [degraded](nodes.md#a-degraded-machine), and nothing moves for that',
+  },
   times: { check: TIMES_SECTION, default: {} },
 } satisfies SettingRows;

@@ -4,6 +4,7 @@
  * Read next: src/volumes/records/controller.ts (a server's side), process-client.ts there (the process),
  * docs/volumes.md.
  */
+import { isMachineDegraded } from '#src/api/machine-conditions.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { isClaimBound } from '#src/api/volume-binding.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
@@ -34,6 +35,7 @@ import {
   nodesYetToReportVolume,
   type NodeStorageReports,
 } from '#src/volumes/records/reports.ts';
+import { SlowDiskObserver, type SlowDiskRun } from '#src/volumes/records/slow-disks.ts';
 import { createVolumeContentClient, type VolumeContentClient } from '#src/volumes/records/volume-content.ts';
 import type { NodeOptions } from '../options.ts';
 import type { ServerContext } from '../shared-parts.ts';
@@ -44,6 +46,8 @@ import { createVolumeEventReporter, type VolumeEventReporter } from './volume-no
 import { replicatedVolumeIdOf, VolumeObjects } from './volume-objects.ts';
 
 const RECONCILE_MS = 10_000;
+/** The pause while a disk is slow and not judged yet. */
+const SLOW_DISK_MS = 2000;
 const COPIES_DIFFER: ProblemKind = {
   part: 'volume-copies',
   effect: 'A failover may damage the data of that volume.',
@@ -108,6 +112,7 @@ export class ServerVolumes {
   readonly #loop: PeriodicLoop;
   /** Only the leader changes records by itself, and records Events. */
   #role: 'follower' | 'leader' = 'follower';
+  #slowDisks = new SlowDiskObserver();
   #unsubscribe: (() => void) | undefined;
 
   constructor(context: ServerContext) {
@@ -127,6 +132,7 @@ export class ServerVolumes {
       cluster: clusterId,
       zoneOf: (node) => objects.nodes.get(undefined, node)?.metadata.labels?.[ZONE_LABEL],
       isAgent: (node) => findCurrentMember(replica.members.status(), node) === undefined,
+      isDegraded: (node) => this.#isDegraded(node),
       isClaimed: (id) => objects.boundVolumeOf(id) !== undefined,
       isAttached: (id, node) => objects.attachedNodesOf(id).includes(node),
     });
@@ -168,7 +174,10 @@ export class ServerVolumes {
   start(): void {
     this.#objects.start();
     const { members } = this.#context.replica;
-    this.#unsubscribe = members.onLeadership((term) => (this.#role = term === undefined ? 'follower' : 'leader'));
+    this.#unsubscribe = members.onLeadership((term) => {
+      this.#role = term === undefined ? 'follower' : 'leader';
+      this.#slowDisks = new SlowDiskObserver();
+    });
     this.#loop.start();
     this.#supervisor?.start();
   }
@@ -199,6 +208,10 @@ export class ServerVolumes {
       if (address !== undefined) addresses.set(writer, address);
     }
     return addresses;
+  }
+
+  slowDiskOf(node: string): SlowDiskRun | undefined {
+    return this.#slowDisks.runs.get(node);
   }
 
   /** Returns the state of a volume's copies from local records; undefined if the volume is not replicated. */
@@ -270,6 +283,10 @@ export class ServerVolumes {
     return [...lost, ...this.#objects.localPathClaimsOn(node).map((claim) => `the local-path volume of ${claim}`)];
   }
 
+  #isDegraded(node: string): boolean {
+    return isMachineDegraded(this.#objects.nodes.get(undefined, node));
+  }
+
   #areVolumesUsed({ records }: VolumesState): boolean {
     return records.length > 0 || this.#objects.areVolumesRequested;
   }
@@ -290,6 +307,8 @@ export class ServerVolumes {
     await this.#objects.nodes.caughtUp();
     const downtimeMs = (node: string): number => this.#objects.downtimeMs(node);
     const reports = await this.#controller.audit(downtimeMs);
+    this.#slowDisks.observe(state.records, reports, this.#context.options.ports.clock.monotonicMs());
+    if (this.#slowDisks.runs.keys().some((node) => !this.#isDegraded(node))) this.#loop.soon(SLOW_DISK_MS);
     await this.#controller.mend(downtimeMs);
     // Reports collected before a volume record changed do not apply to the new record, so they are published only in
     // the next reconciliation.

@@ -28,6 +28,7 @@ import { BATCH_BYTES_MAX, BatchTimer } from './batch-timer.ts';
 import { ScrubSchedule } from './scrub.ts';
 import { VolumeCopySnapshotFiles } from './snapshot-files.ts';
 import type { SnapshotHolders } from './snapshot-healing.ts';
+import { CopySyncMeter } from './sync-meter.ts';
 import { initializeMissingRegionMarks } from './unmarked-data.ts';
 
 type Answer = (message: MessageFromVolumeCopy) => void;
@@ -52,7 +53,7 @@ export interface LocalVolumeCopyOptions {
   incarnation: string;
   checksumPages: ChecksumPageCache;
   holders: SnapshotHolders;
-  /** Called when the report of the copy's damage or snapshots may have changed. */
+  /** Called when the report of the copy's damage, snapshots or pace may have changed. */
   changed: () => void;
   log: (message: string) => void;
 }
@@ -63,6 +64,7 @@ export class LocalVolumeCopy {
   readonly files: VolumeCopyFiles;
   readonly snapshots: VolumeCopySnapshotFiles;
   readonly damage: CopyDamage;
+  readonly syncMeter: CopySyncMeter;
   readonly #clock: Clock;
   readonly #copy: VolumeCopyProtocol;
   /** The newest link to each writer. */
@@ -82,11 +84,12 @@ export class LocalVolumeCopy {
   readonly #stepTimer: BatchTimer;
   #unsyncedBytes = 0;
 
-  private constructor(clock: Clock, parts: Parts, { bytes, incarnation }: LocalVolumeCopyOptions) {
+  private constructor(clock: Clock, parts: Parts, { bytes, incarnation, changed }: LocalVolumeCopyOptions) {
     const { files, progress } = parts;
     ({ files: this.files, snapshots: this.snapshots, damage: this.damage } = parts);
     this.#progress = progress;
     this.#clock = clock;
+    this.syncMeter = new CopySyncMeter(clock, changed);
     this.#stepTimer = new BatchTimer(clock, () => this.#pump());
     const { stored } = files;
     this.#copy = new VolumeCopyProtocol({
@@ -236,7 +239,7 @@ export class LocalVolumeCopy {
     const hasSync = isFlushed && this.#unsyncedBytes <= STEP_SYNC_BYTES_MAX && files.disk.canSyncWithWrites();
     if (hasSync) syncId ??= this.#copy.syncAfter(ids);
     if (syncId !== undefined) {
-      const finished = this.#finisherOf(syncId);
+      const finished = this.#finisherOf(syncId, this.syncMeter.begin());
       this.#unsyncedBytes = 0;
       if (hasSync) {
         ids.push(syncId);
@@ -290,9 +293,10 @@ export class LocalVolumeCopy {
   }
 
   /** Counts an operation as unfinished, and returns the function that takes its result. */
-  #finisherOf(id: number): Finished {
+  #finisherOf(id: number, timed?: () => void): Finished {
     const ended = this.#track();
     return (result) => {
+      timed?.();
       this.#copy.finished(id, result, this.#clock.monotonicMs());
       this.#pump();
       ended();

@@ -522,6 +522,8 @@ export class VolumesProcess {
 
   async #state(): Promise<Record<string, ReportedVolumeState>> {
     const state = await this.#copies.states();
+    for (const [id, { syncMeter }] of this.#copies.open)
+      if (state[id] !== undefined) state[id] = { ...state[id], pace: syncMeter.pace };
     for (const [id, { volume }] of this.#writers.served)
       state[id] = { ...state[id], missing: volume.missing, state: volume.reportedState, verifying: volume.verifying };
     for (const [id, received] of this.#snapshotRepair.receivedMiB)

@@ -44,7 +44,7 @@ export interface VolumesController extends Omit<VolumeRecordAudit, 'beforeWriter
    * VOLUME_ROOM, VOLUME_TOO_LARGE, and VOLUME_RIGHTS for an agent.
    */
   answer(node: string, question: VolumeClusterRequest): Promise<unknown>;
-  /** Replaces copies on nodes that have been unreachable for a long time. Runs on the leader. */
+  /** Replaces copies on nodes that have been unreachable for a long time, or are degraded. Runs on the leader. */
   mend(awayMs: (node: string) => number): Promise<void>;
   /** Carries out an administrator's command. Faults: VOLUME_UNKNOWN, VOLUME_COPIES, VOLUME_CHANGED. */
   order(id: string, wanted: VolumeCopyCommand): Promise<VolumeRecord>;
@@ -66,13 +66,14 @@ export function createVolumesController(options: {
   peers: Pick<Peers, 'request'>;
   zoneOf: (node: string) => string | undefined;
   isAgent: (node: string) => boolean;
+  isDegraded?: (node: string) => boolean;
   /** Returns true if the volume is attached to this node. */
   isAttached: (id: string, node: string) => boolean;
   /** Returns true if a claim is bound to the volume. */
   isClaimed: (id: string) => boolean;
   log: Log;
 }): VolumesController {
-  const { records, peers, zoneOf, cluster } = options;
+  const { records, peers, zoneOf, cluster, isDegraded = () => false } = options;
   const log = options.log.scope('volumes');
 
   const carriers = (): string[] =>
@@ -90,6 +91,7 @@ export function createVolumesController(options: {
       node,
       freeBytes: spaceOf(node, records.local().records, report),
       zone: zoneOf(node),
+      ...(isDegraded(node) && { isDegraded: true }),
     }));
   const { beforeWriter, ...audit } = createVolumeRecordAudit({ records, cluster, rooms, log });
 
@@ -269,7 +271,8 @@ export function createVolumesController(options: {
       const needy = records
         .local()
         .records.filter(
-          ({ copies, wanted }) => copies.length !== wanted || copies.some((copy) => awayMs(copy.node) > 0),
+          ({ copies, wanted }) =>
+            copies.length !== wanted || copies.some(({ node }) => awayMs(node) > 0 || isDegraded(node)),
         )
         .filter((record) => !isVolumeFromBeforeRestore(record, cluster));
       if (needy.length === 0) return;

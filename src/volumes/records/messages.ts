@@ -61,6 +61,8 @@ export interface VolumeCopyReport {
   /** Why the copy cannot be opened. */
   trouble?: string;
   damage?: VolumeCopyDamage;
+  /** Nodes of earlier releases do not report it. */
+  pace?: VolumeSyncPace;
   setAside?: QuarantinedCopyReport[];
   /** The bytes used by a removed volume copy, which are freed when the space is needed. */
   removed?: number;
@@ -70,6 +72,14 @@ export interface VolumeCopyReport {
   state?: string;
   /** The writer's progress while it carries out `kontiki volume verify`. */
   verifying?: VolumeVerifyProgress | undefined;
+}
+
+/** The usual time of a copy's syncs in its latest window of a few seconds. `window` tells a new measurement from an old one. */
+export interface VolumeSyncPace {
+  window: number;
+  medianMs: number;
+  /** The part of it in which the volume process had nothing else to do, and which is therefore the disk's for certain. */
+  diskMs: number;
 }
 
 /** A copy with writes that the volume in use may not have. */

@@ -20,11 +20,13 @@ export interface VolumeCopyCandidateNode {
   /** The free space of its disk, minus what its other copies may still need (space.ts). */
   freeBytes: number;
   zone?: string | undefined;
+  isDegraded?: boolean;
 }
 
 /**
  * Chooses the best nodes for further copies: first the Pod's node, then one in each zone, then the emptiest disks.
- * Returns fewer than `count` if the other nodes have no space.
+ * Returns fewer than `count` if the other nodes have no space. A degraded machine slows every write, so it is chosen
+ * last, and only for a volume that would otherwise have no second copy.
  */
 export function chooseNodesForVolumeCopies(
   places: readonly VolumeCopyCandidateNode[],
@@ -37,9 +39,12 @@ export function chooseNodesForVolumeCopies(
   );
   while (chosen.length < count && left.length > 0) {
     const zones = new Set([...taken, ...chosen].map(({ zone }) => zone));
-    const cost = ({ node, zone }: VolumeCopyCandidateNode): number =>
-      node === first ? 0 : zone !== undefined && zones.has(zone) ? 2 : 1;
+    const cost = ({ node, zone, isDegraded }: VolumeCopyCandidateNode): number => {
+      if (isDegraded === true) return 3;
+      return node === first ? 0 : zone !== undefined && zones.has(zone) ? 2 : 1;
+    };
     left.sort((a, b) => cost(a) - cost(b) || b.freeBytes - a.freeBytes || (a.node < b.node ? -1 : 1));
+    if (left[0]!.isDegraded === true && taken.length + chosen.length >= 2) break;
     chosen.push(left.shift()!);
   }
   return chosen;
@@ -150,6 +155,8 @@ export function addOrRemoveVolumeCopy(
   const { add } = order;
   if (here.includes(add)) refuse(`${add} has a copy of it already`);
   const possible = places.filter(({ node }) => add === '' || node === add);
+  if (add !== '' && possible[0]?.isDegraded === true && copies.length >= 2)
+    refuse(`${add} is degraded: 'kontiki why node/${add}' says why`);
   const taken = here.map((node) => places.find((place) => place.node === node) ?? { node, freeBytes: 0 });
   const [place] = chooseNodesForVolumeCopies(possible, { bytes, count: 1, taken });
   if (place === undefined)

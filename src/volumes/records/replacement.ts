@@ -3,7 +3,7 @@
  *
  * Nobody can tell a slow reboot from a death. So another node gets an extra copy, while the absent one stays in the record
  * until placement.ts removes it. If its node returns first, it needs only what was written meanwhile, and the unfinished
- * extra copy is dropped.
+ * extra copy is dropped. A copy on a degraded machine goes at once instead, since every write waits for it.
  */
 import { currentVolumeCopyMismatch, type VolumeCopy, type VolumeRecord } from '#src/volumes/record.ts';
 import { VOLUME_COPIES_MAX } from './lineage.ts';
@@ -34,12 +34,27 @@ export function planVolumeCopyReplacement(
 ): VolumeRecord | undefined {
   // If the copies differ, an administrator must choose among them.
   if (facts.confirmed.length === 0 || currentVolumeCopyMismatch(record) !== undefined) return undefined;
+  const relieved = withoutDegradedCopy(record, facts);
+  if (relieved !== undefined) return relieved;
   if (record.copies.length > record.wanted) return withoutSurplusCopy(record, facts);
   const isOverdue = ({ node, state }: VolumeCopy): boolean =>
     facts.awayMs(node) >= VOLUME_EXTRA_COPY_DELAY_MS && (state === 'behind' || !facts.confirmed.includes(node));
   if (record.copies.length >= VOLUME_COPIES_MAX || !record.copies.some(isOverdue)) return undefined;
   const extra = newCopyOf(record, facts);
   return extra && { ...record, copies: [...record.copies, extra] };
+}
+
+/** The copy stays if nothing writes the volume, or if the volume would be left without a second copy for good. */
+function withoutDegradedCopy(record: VolumeRecord, facts: VolumeReplacementFacts): VolumeRecord | undefined {
+  const slow = facts.places.find(
+    ({ node, isDegraded }) => isDegraded === true && record.copies.some((copy) => copy.node === node),
+  );
+  if (slow === undefined || record.writer === undefined || record.isLent === true) return undefined;
+  const rest = withoutCopy(record, slow.node, facts);
+  if (rest === undefined) return undefined;
+  const added = rest.copies.length < record.wanted ? newCopyOf(record, facts) : undefined;
+  const copies = added === undefined ? rest.copies : [...rest.copies, added];
+  return copies.filter(({ node }) => facts.awayMs(node) === 0).length >= 2 ? { ...rest, copies } : undefined;
 }
 
 function newCopyOf(

@@ -1,4 +1,5 @@
 /** Tests of the diagnoses of all objects, for the cases that the catalogue of mistakes cannot make on real nodes. */
+import { readFileSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
 import type { ApiKind } from '#src/api/kind.ts';
@@ -89,6 +90,13 @@ test('a cordoned node is a warning since it was cordoned', async (t) => {
   const taints = [{ key: 'node.kubernetes.io/unschedulable', effect: 'NoSchedule', timeAdded: LATELY }];
   const nodes = [{ metadata: { name: 'n1' }, spec: { unschedulable: true, taints }, status: { conditions: READY } }];
   t.like(await survey({ nodes }), [{ state: 'Cordoned', severity: 'wait', sinceMs: Date.parse(LATELY) }]);
+});
+
+test('a degraded machine is a failure that names its disk', async (t) => {
+  const stored = readFileSync(new URL('../../fixtures/node-condition-machine-degraded.json', import.meta.url), 'utf8');
+  const degraded = { ...(JSON.parse(stored) as object), lastTransitionTime: LATELY };
+  const nodes = [{ metadata: { name: 'n1' }, status: { conditions: [...READY, degraded] } }];
+  t.like(await survey({ nodes }), [{ name: 'n1', state: 'SlowDisk', severity: 'bad' }]);
 });
 
 test('a silent node comes first, and is the one cause of the Pods that it keeps from being ready', async (t) => {

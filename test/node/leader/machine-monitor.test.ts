@@ -1,13 +1,16 @@
 /** Tests the leader's verdict on a machine, in virtual time and against the real registry. */
 import test from 'ava';
-import { machineLossOf } from '#src/api/machine-conditions.ts';
+import { isMachineDegraded, machineLossOf } from '#src/api/machine-conditions.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import { createMachineMonitor } from '#src/node/leader/machine-monitor.ts';
+import { CopySyncMeter } from '#src/volumes/process/sync-meter.ts';
+import { SlowDiskObserver } from '#src/volumes/records/slow-disks.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 const NAMES = ['db', 'a', 'b'];
+const IDLE = -1;
 const FACTS = {
   silent: [] as string[],
   doVotersAgree: true,
@@ -16,6 +19,7 @@ const FACTS = {
   isAgent: false,
   term: 1,
   probes: 0,
+  avoidsDegraded: true,
 };
 
 /** The node `db` writes a volume. The leader notices silence after 2 s, so the times below count from then. */
@@ -27,7 +31,10 @@ async function scene(first: Partial<typeof FACTS> = {}) {
   const listNodes = async () => (await plane.run(plane.admin.list<Node>(NODES))).items;
   let nodes = await listNodes();
   const nodeOf = (name: string) => nodes.find(({ metadata }) => metadata.name === name);
+  const disks = new SlowDiskObserver();
   createMachineMonitor({
+    avoidsDegraded: facts.avoidsDegraded,
+    slowDiskOf: (name) => disks.runs.get(name),
     client: { ...plane.admin, update: (kind, object) => plane.admin.update(kind, object, { subresource: 'status' }) },
     clock: plane.clock,
     log: plane.log,
@@ -70,7 +77,30 @@ async function scene(first: Partial<typeof FACTS> = {}) {
     await plane.run(plane.admin.patch(NODES, 'db', { type: 'strategic', body }, { subresource: 'status' }));
     await isLostWithin(2000);
   }
-  return { facts, isLostWithin, expireLease, loss: () => machineLossOf(nodeOf('db')) };
+  const meters = new Map<string, CopySyncMeter>();
+  /** Syncs each volume's copies every 2 s, each in its given time. Returns the nodes that are degraded at the end. */
+  async function degradedAfter(ms: number, volumes: readonly Record<string, number>[]) {
+    const meterOf = (node: string, id: number) =>
+      meters.getOrInsert(`${node} ${id}`, new CopySyncMeter(plane.clock, () => undefined));
+    const records = volumes.map((times, id) => {
+      const copies = Object.keys(times).map((node) => ({ node, state: 'whole' as const }));
+      return { id: String(id), bytes: 1, wanted: 2, generation: 1, snapshots: [], copies };
+    });
+    const reportOf = (node: string) => ({
+      freeBytes: 0,
+      states: Object.fromEntries(volumes.map((_, id) => [id, { pace: meterOf(node, id).pace }])),
+    });
+    for (let passedMs = 0; passedMs < ms; passedMs += 2000) {
+      for (const [id, times] of volumes.entries())
+        for (const [node, syncMs] of Object.entries(times))
+          if (syncMs !== IDLE) plane.clock.after(syncMs, meterOf(node, id).begin());
+      await plane.pass(2000);
+      disks.observe(records, new Map(NAMES.map((node) => [node, reportOf(node)])), plane.clock.monotonicMs());
+      nodes = await listNodes();
+    }
+    return NAMES.filter((name) => isMachineDegraded(nodeOf(name)));
+  }
+  return { facts, isLostWithin, degradedAfter, expireLease, loss: () => machineLossOf(nodeOf('db')) };
 }
 
 const CRASHED = { silent: ['db'], port: 'silent' };
@@ -125,4 +155,41 @@ test('a machine that stays away is no longer probed, and stays lost under a new 
   const { probes } = facts;
   await isLostWithin(45_000, { term: 2 });
   t.deepEqual([facts.probes, loss()], [probes, 'MachineSilent']);
+});
+
+const SLOW_B = [{ a: 5, b: 1500 }];
+
+test('a slow disk degrades its machine within 20 s, for ten minutes, and for twenty the next time', async (t) => {
+  const { degradedAfter } = await scene({ isWriter: false });
+  for (const lastsMs of [600_000, 1_200_000]) {
+    t.deepEqual(await degradedAfter(10_000, SLOW_B), []);
+    t.deepEqual(await degradedAfter(10_000, SLOW_B), ['b']);
+    t.deepEqual(await degradedAfter(lastsMs - 20_000, []), ['b']);
+    t.deepEqual(await degradedAfter(30_000, []), []);
+  }
+});
+
+for (const [title, volumes, facts] of [
+  ['all disks are slow', [{ a: 400, b: 1500 }], {}],
+  ['a disk is slower than its peer, but not slow', [{ a: 1, b: 150 }], {}],
+  ["another volume's load explains it", [...SLOW_B, { db: 1400, b: 1500 }], {}],
+  ['two disks turn slow together', [...SLOW_B, { a: 5, db: 1500 }], {}],
+  ['a server is lost', SLOW_B, CRASHED],
+  ['the setting is off', SLOW_B, { avoidsDegraded: false }],
+] as [string, Record<string, number>[], Partial<typeof FACTS>][])
+  test(`no machine is degraded if ${title}`, async (t) => {
+    t.deepEqual(await (await scene(facts)).degradedAfter(60_000, volumes), []);
+  });
+
+test('short stalls degrade no machine, nor does one after which the volume is idle', async (t) => {
+  const { degradedAfter } = await scene();
+  for (const syncMs of [1500, 5, 1500, 5, 1500]) await degradedAfter(8000, [{ a: 5, b: syncMs }]);
+  t.deepEqual(await degradedAfter(60_000, [{ a: IDLE, b: IDLE }]), []);
+});
+
+test('a second machine is not degraded while the first is, also under a new leader', async (t) => {
+  const { facts, degradedAfter } = await scene();
+  await degradedAfter(20_000, SLOW_B);
+  facts.term += 1;
+  t.deepEqual(await degradedAfter(60_000, [{ a: 1500, db: 5 }]), ['b']);
 });

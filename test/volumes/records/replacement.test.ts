@@ -6,6 +6,7 @@ import { planVolumeCopyReplacement } from '#src/volumes/records/replacement.ts';
 interface Scene {
   away?: Record<string, number>;
   missing?: Record<string, number>;
+  degraded?: string;
   record?: Partial<VolumeRecord>;
 }
 
@@ -24,6 +25,13 @@ const CASES: [title: string, before: string, scene: Scene, after: string | undef
   ['the surplus goes when all are in sync', 'ABC', {}, 'AB'],
   ["the writer's own copy stays", 'BCA', {}, 'BA'],
   ['the only holder of a snapshot stays', 'ABC', { record: { snapshots: ONLY_ON_C } }, undefined],
+  ['a slow copy moves at once', 'AB', { degraded: 'b' }, 'Ac'],
+  ["so does the writer's own", 'AB', { degraded: 'a' }, 'Bc'],
+  ['the last in-sync copy stays on a slow disk', 'Ab', { degraded: 'a' }, undefined],
+  ['a slow copy stays if there is no other node', 'AB', { degraded: 'b', away: { c: 1 } }, undefined],
+  ['a slow third copy needs no other node', 'ABC', { degraded: 'b', record: { wanted: 3 } }, 'AC'],
+  ['a slow copy stays if no Pod waits for it', 'AB', { degraded: 'b', record: { isLent: true } }, undefined],
+  ['a slow disk gets no extra copy', 'Ab', { degraded: 'c', away: { b: 90_000 } }, undefined],
   ['copies that differ stay', 'ABC', { record: { mismatch: { nodes: ['a', 'b', 'c'], regions: 1 } } }, undefined],
 ];
 
@@ -44,7 +52,7 @@ for (const [title, before, { away = {}, missing = {}, ...scene }, after] of CASE
     const there = ['a', 'b', 'c'].filter((node) => away[node] === undefined);
     const next = planVolumeCopyReplacement(record, {
       awayMs: (node) => away[node] ?? 0,
-      places: there.map((node) => ({ node, freeBytes: 9 })),
+      places: there.map((node) => ({ node, freeBytes: 9, isDegraded: node === scene.degraded })),
       confirmed: there.filter((node) => before.includes(node.toUpperCase())),
       missing,
     });

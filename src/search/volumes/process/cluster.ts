@@ -320,6 +320,8 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
       },
       zoneOf: (node) => this.zoneOf(node),
       isAgent: (node) => this.isAgent(node),
+      // Any slow disk counts at once, and several may: no data may depend on the verdict being right.
+      isDegraded: (node) => this.node(node).disk.slowMs > 0,
       isAttached: (id, node) => this.claims.get(id)?.attachedTo === node,
       isClaimed: (id) => this.claims.has(id),
     }));
