@@ -45,6 +45,12 @@ test.serial(
     t.is(now.survival, after, 'at once');
     t.deepEqual(now.dispensable, [dead]);
     t.deepEqual(Object.keys(now.silent), [dead]);
+    await stage.pass(3000);
+    t.is(stage.leader?.survival, after, 'by heartbeats alone it takes some seconds');
+    const why = await stage.call(asked, 'GET', `/cluster/v1/why?type=node&name=${dead}`);
+    const [link] = (why.body as CauseChainExplanation).chain;
+    t.is(link?.state, 'not responding', 'its condition is still Ready');
+    t.regex(link?.waitsFor ?? '', /^a heartbeat, missing for [3-9] s$/);
     const { nodes } = (await stage.call(asked, 'GET', '/cluster/v1/examination')).body as DoctorReport;
     t.deepEqual(Object.keys(nodes).toSorted(), ['n1', 'n2', 'n3']);
     t.like(nodes[asked]?.[0], { check: 'node', level: 'ok' });
@@ -53,12 +59,6 @@ test.serial(
     t.deepEqual(Object.keys((alone.body as DoctorReport).nodes), [asked]);
     const stranger = { secret: 'x', address: '192.0.2.1:7443' };
     t.is((await stage.call(asked, 'POST', '/cluster/v1/reach', stranger)).status, 401, 'only with a join token');
-    await stage.pass(3000);
-    t.is(stage.leader?.survival, after, 'by heartbeats alone it takes some seconds');
-    const why = await stage.call(asked, 'GET', `/cluster/v1/why?type=node&name=${dead}`);
-    const [link] = (why.body as CauseChainExplanation).chain;
-    t.is(link?.state, 'not responding', 'its condition is still Ready');
-    t.regex(link?.waitsFor ?? '', /^a heartbeat, missing for [3-9] s$/);
     cluster.start(dead);
     await stage.until('ready', () => stage.status(dead)?.ready === true);
     t.is((await overviewOf(stage, asked)).survival, '3 voters: survives the loss of 1');
