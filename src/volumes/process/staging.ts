@@ -34,8 +34,9 @@ export class VolumeStaging {
       await this.#host.devices.resume(id);
       const before = this.#host.devices.mounts.of(id);
       const served = this.#host.writers.served.get(id);
-      const isStaged = before !== undefined && this.#host.kernel.isMounted(before.path);
-      if (served?.device !== undefined && !served.volume.hasEnded && (isStaged || wanted.type === '')) return;
+      // An inherited device is missing from the list if the previous process failed to save that, as on a full disk.
+      const isStaged = before !== undefined && (wanted.type === '' || this.#host.kernel.isMounted(before.path));
+      if (served?.device !== undefined && !served.volume.hasEnded && isStaged) return;
       if (served !== undefined) await this.#host.devices.withdraw(id, true);
       await this.#host.devices.serve(wanted, { isUsed: before !== undefined, signal });
       await this.#host.devices.mounts.set({ ...wanted, published: before?.path === path ? before.published : [] });
