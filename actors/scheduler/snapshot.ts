@@ -59,7 +59,7 @@ export class SchedulerSnapshot {
   readonly #preferring = new AffinityTermIndex();
   readonly #counts = new KeptCounts();
   readonly #siblings = new Siblings();
-  readonly #claims = new Map<string, number>();
+  readonly #claims = new Map<string, { users: number; active: number }>();
   readonly #images = new Map<string, number>();
   readonly #namespaces = new Map<string, LabelValues>();
   readonly #nominated = new Map<string, Map<string, PodInfo>>();
@@ -271,7 +271,12 @@ export class SchedulerSnapshot {
 
   /** Returns the number of Pods that use the claim `namespace/name`. */
   usersOfClaim(claim: string): number {
-    return this.#claims.get(claim) ?? 0;
+    return this.#claims.get(claim)?.users ?? 0;
+  }
+
+  /** Like `usersOfClaim`, without terminating Pods. */
+  activeUsersOfClaim(claim: string): number {
+    return this.#claims.get(claim)?.active ?? 0;
   }
 
   /** Returns the number of nodes that have the image. */
@@ -343,8 +348,9 @@ export class SchedulerSnapshot {
     for (const term of pod.near) this.#preferring.changed(node, term, 1, by);
     for (const { term, weight } of pod.preferred) this.#preferring.changed(node, term, weight, by);
     for (const claim of pod.claims) {
-      const users = (this.#claims.get(claim) ?? 0) + by;
-      if (users > 0) this.#claims.set(claim, users);
+      const users = this.usersOfClaim(claim) + by;
+      const active = this.activeUsersOfClaim(claim) + (pod.isEnding ? 0 : by);
+      if (users > 0) this.#claims.set(claim, { users, active });
       else this.#claims.delete(claim);
     }
   }

@@ -356,6 +356,48 @@ test('a Pod with a replicated volume waits for a node that has the driver, and p
   t.is((await l.pod('late')).spec?.nodeName, 'n2');
 });
 
+/** The claim `data` has its only copy on n3, and is used by the Pod `old` on n1. */
+async function labWithUsedVolume(accessMode: string) {
+  const l = await lab();
+  for (const name of ['n1', 'n2', 'n3']) {
+    const spec = { drivers: [{ name: REPLICATED_VOLUME_DRIVER, nodeID: name, topologyKeys: [] }] };
+    const node = { apiVersion: 'storage.k8s.io/v1', kind: 'CSINode', metadata: { name }, spec };
+    await l.run(l.admin.create<CSINode>(CSI_NODES, node));
+  }
+  const common = { accessModes: [accessMode], storageClassName: 'replicated' };
+  const csi = { driver: REPLICATED_VOLUME_DRIVER, volumeHandle: 'n3' };
+  const spec = { ...common, capacity: { storage: '1Gi' }, csi, claimRef: { ...place, name: 'data' } };
+  const volume = { apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name: 'data' }, spec };
+  await l.run(l.admin.create<PersistentVolume>(PERSISTENT_VOLUMES, volume));
+  await l.addClaim('data', { ...common, volumeName: 'data' });
+  await l.addPod('old', ['data'], { nodeName: 'n1' });
+  return l;
+}
+
+for (const [accessMode, node, where] of [
+  ['ReadWriteOnce', 'n1', 'the first'],
+  ['ReadWriteMany', 'n3', 'a copy'],
+] as const)
+  test(`a second Pod of a replicated ${accessMode} claim goes to the node of ${where}`, async (t) => {
+    const l = await labWithUsedVolume(accessMode);
+    await l.addPod('new', ['data']);
+    t.is((await l.pod('new')).spec?.nodeName, node);
+  });
+
+test('a Pod that cannot join the user of its replicated claim is scheduled as soon as that one is terminating', async (t) => {
+  const l = await labWithUsedVolume('ReadWriteOnce');
+  await l.addPod('new', ['data'], { nodeSelector: { 'kubernetes.io/hostname': 'n2' } });
+  t.regex(reason(await l.pod('new')) ?? '', /1 node\(s\) could not mount a ReadWriteOnce claim/);
+  // Like a Pod on a lost machine, it stays in the API.
+  l.kubelet.accepts = () => false;
+  const body = { metadata: { finalizers: ['example.com/hold'] } };
+  await l.run(l.admin.patch(PODS, 'old', { type: 'merge', body }, place));
+  await l.run(l.admin.delete(PODS, 'old', place));
+  await l.pass(2000);
+  t.truthy((await l.pod('old')).metadata.deletionTimestamp);
+  t.is((await l.pod('new')).spec?.nodeName, 'n2');
+});
+
 test('a Pod gets no warning while its claim names the new volume and is not yet Bound', async (t) => {
   const l = await lab();
   l.controllers.stop();
