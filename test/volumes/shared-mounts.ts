@@ -310,10 +310,7 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       await home!.kill();
       // The third machine has no copy, and had no link to the next file server.
       t.deepEqual(await Promise.all([folder, third].map((where) => sh(where, 'cat synced'))), ['one', 'one']);
-      t.is(
-        await sh(folder, 'sync written && cat written && ls -A | grep -v lost+found'),
-        'two\nlines\nsynced\nwritten',
-      );
+      t.is(await sh(folder, 'sync written && cat written && ls -A'), 'two\nlines\nsynced\nwritten');
       const acknowledged = (await writing).split('\n');
       const lines = (await sh(folder, 'cat lines')).split('\n');
       const there = new Set(lines);

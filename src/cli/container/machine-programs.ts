@@ -24,9 +24,9 @@ const NEEDED = 'ip nft nsenter unshare mount umount flock sh bash ldd cat sleep 
 const USEFUL = [
   'conntrack bridge ping arping wg setpriv script stty',
   // These programs are used for replicated volumes.
-  'losetup mkfs.ext4 e2fsck resize2fs fstrim mkfs.xfs xfs_growfs mv sync touch',
+  'losetup mkfs.ext4 e2fsck resize2fs fstrim mkfs.xfs xfs_growfs mv sync touch find chmod rmdir',
   // These programs are used for injected faults and crash states.
-  'tc fallocate find sort head dd',
+  'tc fallocate sort head dd',
   // These programs are for kontiki/demo, and for users who inspect the container with `docker exec`.
   'busybox ls echo env date hostname ps wget curl grep tail',
 ].flatMap((names) => names.split(' '));

@@ -10,10 +10,11 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
 import { FILE_SYSTEM_COMMAND_MS, runVolumeCommand, VOLUME_COMMAND_MS } from './commands.ts';
-import { checkExt4 } from './e2fsck.ts';
+import { checkExt4, isExt4Sound } from './e2fsck.ts';
 import { canExt4Grow, ext4Bytes, isExt4 } from './ext4.ts';
 import { FILE_SYSTEM_FORMATTERS } from './formats.ts';
 import { FUSE_DISK_FILE_NAME, FUSE_DISK_READ_OPTION } from './fuse.ts';
+import { prepareRootFolder } from './root-folder.ts';
 
 const RELEASE_MS = 3000;
 const RELEASE_POLL_MS = 50;
@@ -112,8 +113,10 @@ export async function growUnmounted(device: string, type: string, first: Buffer,
       'later',
     );
   if (type !== 'ext4' || !isExt4(first) || !canExt4Grow(first, bytes)) return;
-  await checkExt4(device, { isForced: true });
-  await runVolumeCommand('resize2fs', [device], FILE_SYSTEM_COMMAND_MS);
+  await checkExt4(device, { isForced: false });
+  if (!(await isExt4Sound(device))) await checkExt4(device, { isForced: true });
+  // A read-only check leaves no date in the superblock, so without -f resize2fs would ask for another one.
+  await runVolumeCommand('resize2fs', ['-f', device], FILE_SYSTEM_COMMAND_MS);
 }
 
 export async function mountDevice(device: string, type: string, path: string, flags: readonly string[]): Promise<void> {
@@ -125,6 +128,7 @@ export async function mountDevice(device: string, type: string, path: string, fl
   await runVolumeCommand('mount', ['-t', type, ...(options.length > 0 ? ['-o', options.join(',')] : []), device, path]);
   // XFS grows only while it is mounted.
   if (type === 'xfs') await runVolumeCommand('xfs_growfs', [path]);
+  if (!flags.some((flag) => flag.split(',').includes('ro'))) await prepareRootFolder(path);
 }
 
 /** Grows the device to the size of its file, and the file system on it. */

@@ -62,11 +62,21 @@ export async function checkExt4(device: string, { isForced }: { isForced: boolea
   throw new Fault('VOLUME_COMMAND', `e2fsck exited with code ${code}: ${firstLinesOf(output)}`, 'later');
 }
 
+/**
+ * Checks all metadata without writing. A full check that may write creates `lost+found`, which volumes lack
+ * (root-folder.ts): it reports that as a repair, and fails if no inode is free. Faults: VOLUME_UNREADABLE, VOLUME_COMMAND.
+ */
+export async function isExt4Sound(device: string): Promise<boolean> {
+  const { code, output } = await e2fsck(['-f', '-n'], device);
+  // Wrong totals of free blocks and inodes leave the exit code at 0.
+  return code === 0 && !output.includes('Fix? no');
+}
+
 /** Makes all repairs, including those that drop damaged files. Faults: VOLUME_UNREADABLE, before any such repair. */
 export async function repairExt4(device: string): Promise<FileSystemRepairResult> {
   // These two runs destroy nothing. The first reads the journal, and the second all other metadata.
   const safe = await e2fsck(['-p'], device);
-  await e2fsck(['-f', '-n'], device);
+  if ((await isExt4Sound(device)) && safe.code === 0) return { outcome: 'clean', output: safe.output };
   let findings = (safe.code & CORRECTED) === 0 ? '' : safe.output;
   for (let run = 1; run <= RUNS_MAX; run += 1) {
     const { code, output } = await e2fsck(['-f', '-y'], device);

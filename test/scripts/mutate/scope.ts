@@ -35,6 +35,7 @@ export const OUTSIDE: Readonly<Record<string, string>> = {
   'src/volumes/process/e2fsck.ts': 'driver: e2fsck',
   'src/volumes/process/ext4.ts': 'driver: the superblock of ext4',
   'src/volumes/process/formats.ts': 'driver: mkfs',
+  'src/volumes/process/root-folder.ts': 'driver: the root of a mounted file system',
   'src/volumes/process/mount-points.ts': 'driver: mounts',
   'src/volumes/shared/linux/fuse-connection.ts': 'driver: FUSE',
   'src/volumes/shared/linux/home-process.ts': 'driver: a child process',
