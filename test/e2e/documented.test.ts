@@ -5,13 +5,14 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
+import { missingHere } from '#src/volumes/process/device.ts';
 import { canMakeFullLab, createLab, FULL_LAB, PROJECT, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isLong } from '#test/sim/seeds.ts';
 import { linesOf, type Place, type } from './typed-commands.ts';
 import { Manual } from './manual-lines.ts';
 
-const canRun = canMakeFullLab();
+const canRun = canMakeFullLab() && missingHere() === undefined;
 
 /**
  * Clones the committed sources, and reuses the packages and the compiled program of this checkout. Bundling and
@@ -26,7 +27,7 @@ async function cloneInto(lab: Lab, clone: string): Promise<void> {
   }
 }
 
-needs(`${FULL_LAB} and git`, canRun, { serial: true })(
+needs(`${FULL_LAB}, FUSE, loop devices and git`, canRun, { serial: true })(
   'the commands in the manual work in a fresh clone',
   async (t) => {
     t.timeout(900_000);

@@ -19,8 +19,8 @@ const PSQL = {
 };
 
 const read = (path: string): string => readFileSync(join(PROJECT, path), 'utf8');
-const commandsOf = (heading: string): string =>
-  /^```sh\n(.*?)^```$/ms.exec(read('docs/first-week.md').split(`### ${heading}\n`)[1] ?? '')?.[1] ?? 'false';
+const commandsOf = (heading: string, page = 'docs/first-week.md'): string =>
+  /^```sh\n(.*?)^```$/ms.exec(read(page).split(`### ${heading}\n`)[1] ?? '')?.[1] ?? 'false';
 /** The rest of the example needs the user's own image; mistakes.long.test.ts runs it. */
 const COMPOSE_DATABASE = read('cluster-config/examples/from-compose.yaml')
   .split('---\n')
@@ -55,6 +55,7 @@ needs(missing ?? '', missing === undefined)(
     execFileSync('docker', ['save', '-o', join(folder, 'image.tar'), IMAGE]);
     await shell('kontiki image load image.tar; kontiki backup schedule "$PWD/backups" --key cluster.key');
     await shell(commandsOf('Notifications').replace(/https:\S+/, `http://${WEBHOOK.host}:${WEBHOOK.port}/`));
+    await shell(commandsOf('Make it the default', 'docs/volumes.md'));
     // Both databases start on the machine that will be lost.
     await shell(`kontiki notify delay 20s; kubectl cordon m1 m3; kubectl create namespace shop; kubectl create namespace compose
 kubectl -n compose apply -f - <<EOF\n${COMPOSE_DATABASE}EOF

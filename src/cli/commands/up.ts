@@ -9,6 +9,7 @@ import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import type { CommandUsageForm } from '../help.ts';
 import { reserveOutputForJson } from '../local/start-json.ts';
+import { applyDefaultClassFlag, readDefaultClassFlag, requireDefaultClassUsable } from '../local/default-class-flag.ts';
 import { waitForClusterDown } from '../local/down-notice.ts';
 import { dataFlagSuffix, readChoiceFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { clusterFileLayoutOf, type ClusterFileLayout } from '../local/layout.ts';
@@ -48,6 +49,7 @@ export async function upCommand(args: string[]): Promise<number> {
     throw new UsageError(`--data is ${layout.directory}, which is a file; name a directory`);
   await chooseClusterBasePort(layout, flags, defaults);
   topologyFromFlags(flags, defaults);
+  readDefaultClassFlag(flags);
   const wanted = readChoiceFlag(flags, 'nodes-in', 'auto', NODE_HOSTING_MODES);
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory)) {
     if (wanted === 'container' || pathExistsOrThrow(layout.containerFile))
@@ -72,6 +74,7 @@ export async function upCommand(args: string[]): Promise<number> {
   // Choose where the nodes run (on the host or in a container) before --fresh deletes anything, because this step may
   // find that no cluster can start.
   const placement = existing ?? (await chooseNodeHostingMode(wanted, topologyFromFlags(flags, defaults).runtime));
+  if (placement !== 'container') await requireDefaultClassUsable(flags);
   if (isFresh && nodeHostingModeOf(layout) !== undefined)
     await requireClusterReplaceable(layout, flags, { shape: topologyFromFlags(flags, defaults), placement });
   if (isFresh) await deleteLocalCluster(layout);
@@ -81,6 +84,8 @@ export async function upCommand(args: string[]): Promise<number> {
     defaults,
   );
   if ('exitCode' in started) return started.exitCode;
+  // The `up` in a container has got the flag too.
+  if (placement !== 'container') await applyDefaultClassFlag(layout, flags);
   onReady?.();
   return await stayUntilInterrupted(layout, flags, started);
 }

@@ -34,6 +34,7 @@ export interface LocalClusterDefaults {
 }
 
 export const LOCAL_DEFAULTS_FILE = fileURLToPath(new URL('../../../cluster-config/local.yaml', import.meta.url));
+export const DEFAULT_CLASS_CHOICES = ['local-path', 'replicated'] as const;
 export const NODE_COUNT_RANGE = { min: 1, max: 9 };
 export const FIRST_PORT_RANGE = { min: 1, max: 65_535 - PEER_PORT_OFFSET - NODE_COUNT_RANGE.max };
 
@@ -111,6 +112,12 @@ export const buildUpCommandFlags = ({ nodes, port, runtime }: LocalClusterDefaul
       'for the first start: nodes, port, runtime, times, telemetry, controllers and labels, in place of cluster-config/local.yaml',
   },
   ...settingFlags('pod-range', 'service-range'),
+  'default-class': {
+    type: 'string',
+    value: 'CLASS',
+    choices: DEFAULT_CLASS_CHOICES,
+    meaning: 'the class of new claims that name none: local-path, as at first, or replicated, which survives a machine',
+  },
   faults: {
     type: 'boolean',
     meaning: "for the first start: allow 'kontiki fault', and put claims on replicated volumes",

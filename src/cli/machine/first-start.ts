@@ -22,12 +22,12 @@ const TIMEOUT_MS = 15_000;
 
 /**
  * Sets up and starts a new node. If the start fails before the node is a member, neither settings nor a systemd unit
- * remain. Faults: CLI_NODE_THERE, CLI_PREFLIGHT.
+ * remain. `onReady` runs before the join command is printed. Faults: CLI_NODE_THERE, CLI_PREFLIGHT.
  */
 export async function startNewNode(
   directory: string,
   settings: NodeSettingsFile,
-  wish: SupervisorPreferences,
+  { onReady, ...wish }: SupervisorPreferences & { onReady?: () => Promise<void> },
 ): Promise<number> {
   await requireEmpty(directory);
   const line = createStartupStatusPrinter();
@@ -58,6 +58,7 @@ export async function startNewNode(
     throw error;
   }
   await removeJoinTokenFromSettings(file);
+  await onReady?.();
   if (address === undefined) return 0;
   const layout = clusterFileLayoutOf(directory);
   const { token } = (await requestWithFailover(layout, readClusterTopology(layout), {

@@ -3,6 +3,8 @@
  * at a new address.
  */
 import { parsePeersFlag } from '../commands/node-settings.ts';
+import { applyDefaultClassFlag, requireDefaultClassUsable } from '../local/default-class-flag.ts';
+import { clusterFileLayoutOf } from '../local/layout.ts';
 import { addressRangeSettingsOnHost } from '../local/range-flags.ts';
 import { readHostFlag, type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
 import { LOCAL_CLUSTER_DIRECTORY } from './default-data.ts';
@@ -49,6 +51,8 @@ export async function bringUpFirstHostNode(directory: string, flags: ParsedFlags
     (isFresh && (!hasHost || hasNodeIdentity(directory)) ? 'fresh' : undefined);
   if (local !== undefined)
     throw new UsageError(`--${local} is for a local cluster; leave it out for a node that others join`);
+  await requireDefaultClassUsable(flags);
+  const applyDefaultClass = (): Promise<void> => applyDefaultClassFlag(clusterFileLayoutOf(directory), flags);
   const peers = parsePeersFlag(readTextFlag(flags, 'peers', ''));
   const ranges = await addressRangeSettingsOnHost(flags, { nodes: 1, data: directory });
   const wish = supervisorPreferencesOf(flags, readHostFlag(flags));
@@ -59,6 +63,7 @@ export async function bringUpFirstHostNode(directory: string, flags: ParsedFlags
     await changeSiteAddress(supervisor, flags);
     if (hasHost) await startNodeAtAddress(supervisor, wish, peers);
     else await startNode(supervisor);
+    await applyDefaultClass();
     return 0;
   }
   if (Object.keys(peers).length > 0)
@@ -71,7 +76,7 @@ export async function bringUpFirstHostNode(directory: string, flags: ParsedFlags
     clientAddress: readTextFlag(flags, 'address-for-clients', ''),
     siteAddress: readSiteAddressFlag(flags, wish.host),
   });
-  return await startNewNode(directory, { ...settings, ...ranges }, wish);
+  return await startNewNode(directory, { ...settings, ...ranges }, { ...wish, onReady: applyDefaultClass });
 }
 
 /** Checks that the flags match the settings that are fixed at a node's first start. Faults: UsageError. */
