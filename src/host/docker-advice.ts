@@ -1,5 +1,9 @@
 /** How a user gets a Docker engine that answers. */
+import { spawnSync } from 'node:child_process';
 import { findProgram } from '#src/drivers/system/commands.ts';
+
+const isInDockerGroup = (): boolean =>
+  /\bdocker\b/.test(spawnSync('id', ['-Gn'], { encoding: 'utf8', timeout: 1000 }).stdout ?? '');
 
 /** `isForbidden` means that the engine's socket exists, and this user may not open it. */
 export function howToGetDocker({ isForbidden }: { isForbidden: boolean }): string {
@@ -10,5 +14,7 @@ export function howToGetDocker({ isForbidden }: { isForbidden: boolean }): strin
   if (process.platform !== 'linux') return 'install and start Docker Desktop or Colima';
   if (findProgram('dockerd') === undefined)
     return `install Docker ('${sudo}apt install docker.io')${isRoot ? '' : `, ${join}`}`;
-  return `start Docker ('${sudo}systemctl start docker')${process.env['DOCKER_HOST'] ? ', or correct DOCKER_HOST' : ''}`;
+  const start = `start Docker ('${sudo}systemctl start docker')`;
+  if (process.env['DOCKER_HOST']) return `${start}, or correct DOCKER_HOST`;
+  return isRoot || isInDockerGroup() ? start : `${start}, ${join}`;
 }
