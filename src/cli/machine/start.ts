@@ -91,6 +91,7 @@ export async function startNodeAndWait(
     await untilAgentRuns(supervisor, { pid, isFirst });
     printAgent(directory, pid, line);
     await printSupervisor(supervisor, why, line);
+    await printRuntime(supervisor, line);
     await printHealth(() => Promise.resolve([readAgentStatusFile(directory) ?? []].flat()), line);
   } else {
     const status = await untilReady(supervisor);
@@ -99,14 +100,9 @@ export async function startNodeAndWait(
     line('✔', 'node', `${status.name} serves the API at https://${address} (pid ${status.pid})${through}`);
     line('✔', 'cluster', `leader ${status.replica.leader ?? '-'}; ${sharesOf(status)}`);
     await printSupervisor(supervisor, why, line);
+    await printRuntime(supervisor, line);
     await printHealth(async () => [await untilReady(supervisor)], line);
   }
-  const nodes = [{ name: '', data: directory }];
-  printRuntimes(
-    { directory, nodes, setting: readNodeSettingsFile(settings).runtime },
-    await detectContainerEngine(),
-    line,
-  );
   if (isAgent) return undefined;
   const { kubeconfig } = clusterFileLayoutOf(directory);
   const usage =
@@ -116,6 +112,11 @@ export async function startNodeAndWait(
   line(' ', 'kubeconfig', usage);
   line(' ', 'try', `${KONTIKI_INVOCATION} status${dataFlagSuffix(directory)}`);
   return address;
+}
+
+async function printRuntime({ directory, settings }: Supervisor, line: Line): Promise<void> {
+  const node = { directory, nodes: [{ name: '', data: directory }], setting: readNodeSettingsFile(settings).runtime };
+  printRuntimes(node, await detectContainerEngine(), line);
 }
 
 async function printSupervisor(supervisor: Supervisor, why: string | undefined, line: Line): Promise<void> {
