@@ -33,7 +33,7 @@ const FINDINGS: Record<string, RegExp> = {
   'published/stored-steps.yaml of 9db95e80': /^✘ .*mean storedShare is 7[\d.]+, expected below 50/m,
 };
 /** These need containers or a real cluster, so they are only read. The end-to-end tests play their present versions. */
-const NEEDS_CLUSTER = /^(applications|crash-states|first-operator)\/|^operators\/(?!simulated)/;
+const NEEDS_CLUSTER = /^(applications|crash-states|first-operator|real-programs)\/|^operators\/(?!simulated)/;
 
 interface ReleasedExample {
   name: string;
@@ -42,7 +42,8 @@ interface ReleasedExample {
 }
 
 /** Whole nodes, and these files, take minutes. */
-const SLOW_FILES = /^(raft-figure-16|wrong-on-purpose|one-reaches-all|controllers\/deployment)\./;
+const SLOW_FILES =
+  /^(raft-figure-16|wrong-on-purpose|one-reaches-all|controllers\/deployment|published\/skewed-lease-reads|reconcilers\/go\/experiment)\./;
 const paceOf = ({ name, path }: ReleasedExample): Pace =>
   SLOW_FILES.test(name) || /^tier: (nodes|federation)/m.test(readFileSync(path, 'utf8')) ? 'minutes' : 'seconds';
 type Pace = 'seconds' | 'minutes';
