@@ -8,6 +8,7 @@ const RUN_CHECKS = {
   revisions: { name: 'one value for each revision', unit: 'answer' },
   writes: { name: 'no lost write', unit: 'write' },
   reads: { name: 'no stale read', unit: 'read' },
+  readRule: { name: 'no stale read in a search', unit: 'state' },
   registers: { name: 'linearizability', unit: 'register' },
   transactions: { name: 'serializability', unit: 'transaction' },
   watches: { name: 'complete watches', unit: 'event' },

@@ -28,7 +28,7 @@ for (const [title, text, expected, absent] of [
   [
     'names the variant that a check has missed',
     'vary: { core: [today, ./cores/paxos.ts] }',
-    /never applied: Raft's invariants to paxos/,
+    /never applied: Raft's invariants \(for paxos\)/,
   ],
   [
     'does not judge an expect without a value',
@@ -176,6 +176,26 @@ test.serial('a finding shows again until it is fixed, and an accepted one lets t
   t.is(await replay(saved), 0);
   writeFileSync(at('e.yaml'), file.replace('isolate', 'pause'));
   t.deepEqual([await replay(saved), await replay(at('r.json'))], [3, undefined]);
+});
+
+test.serial('a rule that answers reads unsafely fails although no random run shows it', async (t) => {
+  const { at, run } = scratchLab(t);
+  const file = 'rules: ./rules.mts\nsafety: { seeds: 1 }\nduration: 1s\nseeds: 1';
+  const answersCrowds = (answer: string): void =>
+    writeFileSync(
+      at('rules.mts'),
+      `export default { reads: (_, { count }) => (count < 64 ? 'confirm' : '${answer}') };`,
+    );
+  answersCrowds('trust');
+  const { code, findings } = await run(file);
+  t.is(code, 1);
+  t.regex(findings[0]!.lines!.join('\n'), /^stale read: .*\nfound by search:[^]*still takes itself for the leader/);
+  const saved = /lab replay (.*)/.exec(findings[0]!.again!)![1]!;
+  t.is(await replay(saved), 1);
+  answersCrowds('confirm');
+  const { outcome, checks } = await run(file);
+  t.is(outcome, 'passed');
+  t.true(checks.some(({ name, applied }) => name === 'no stale read in a search' && applied > 0));
 });
 
 test.serial('a stored finding of an expect shows again', async (t) => {

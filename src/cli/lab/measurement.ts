@@ -57,7 +57,7 @@ import { collectStoredRuns, type StoredRun, StoringCampaign } from '#src/lab/mea
 import type { RunSource } from '#src/lab/measurement/worker-pool.ts';
 import { SPREAD_FLAG_NAMES } from './spread/flags.ts';
 import { ResultFolders } from './spread/result-folders.ts';
-import { adviseSearchOfRules } from './search-advice.ts';
+import { adviseSearchOfCores } from './search-advice.ts';
 import { SampleFile } from './sample-file.ts';
 
 const OUTPUTS = ['csv', 'samples'];
@@ -171,7 +171,7 @@ async function withSavedFindings(
       };
     }
   };
-  const notes = [...verdict.notes, ...(verdict.findings.length === 0 ? adviseSearchOfRules(experiment) : [])];
+  const notes = [...verdict.notes, ...(verdict.findings.length === 0 ? adviseSearchOfCores(experiment) : [])];
   return { ...verdict, notes, findings: await Promise.all(verdict.findings.map(save)) };
 }
 
@@ -239,7 +239,7 @@ export async function playMeasurement(
     version: KONTIKI_VERSION,
     tookMs,
     cases: {},
-    ...(signal.aborted && { planned }),
+    ...(signal.aborted && outcomes.length < planned && { planned }),
     origin,
   };
 }

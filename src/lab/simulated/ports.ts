@@ -20,6 +20,8 @@ export interface SimulatedRunPorts {
   createSimHost(): SimHost & { close(): void };
   runAsyncSimulation<T>(play: (settle: () => Promise<void>) => Promise<T>): Promise<T>;
   runConsensusCase(run: ConsensusSimCase, counts?: { ruleCalls: ModuleCalls }): Promise<ConsensusSimResult>;
+  /** `why` is empty if it has found none. */
+  searchForStaleRead(rules: Partial<RaftRules>, seed: number): Promise<{ states: number; why: string[] }>;
   /** Real time, which bounds the shrinking. */
   nowMs(): number;
 }

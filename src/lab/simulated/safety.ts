@@ -23,7 +23,20 @@ export async function runWithRandomFaults(
   run: ExperimentRun,
   ruleCalls: ModuleCalls = {},
 ): Promise<ExperimentRunOutcome> {
-  if (run.hunt?.tier === 'nodes') return huntNodes(ports, run, ruleCalls);
+  const outcome = await (run.hunt?.tier === 'nodes' ? huntNodes : huntReplicas)(ports, run, ruleCalls);
+  if (outcome.ending !== 'measured' || run.variant.core !== undefined) return outcome;
+  const rules = await ports.loadRaftRules(run.variant.rules);
+  if (rules?.reads === undefined) return outcome;
+  const { states, why } = await ports.searchForStaleRead(rules, run.seed);
+  const checks = { ...outcome.checks, readRule: states };
+  return why.length === 0 ? { ...outcome, checks } : { ...outcome, checks, ending: 'unsafe', why };
+}
+
+async function huntReplicas(
+  ports: SimulatedRunPorts,
+  run: ExperimentRun,
+  ruleCalls: ModuleCalls,
+): Promise<ExperimentRunOutcome> {
   const result = await ports.runConsensusCase(caseOf(run), { ruleCalls });
   return outcomeOf(run, { ...result, counts: { ...result.counts } });
 }

@@ -1,13 +1,13 @@
 import { resolve } from 'node:path';
 import test from 'ava';
-import { adviseSearchOfRules } from '#src/cli/lab/search-advice.ts';
+import { adviseSearchOfCores } from '#src/cli/lab/search-advice.ts';
 import type { LabVariant } from '#src/lab/measurement/experiment.ts';
 
-test('a pass names one search for each module of own rules, and none for the built-in ones', (t) => {
-  const variants = [undefined, resolve('my rules.ts'), resolve('my rules.ts')].map(
-    (rules) => ({ rules }) as LabVariant,
+test('a pass names one search for each module with an own core, and none for the built-in one', (t) => {
+  const variants = [undefined, 'kontiki', resolve('my core.ts'), resolve('my core.ts')].map(
+    (core) => ({ core }) as LabVariant,
   );
-  const lines = adviseSearchOfRules({ variants });
+  const lines = adviseSearchOfCores({ variants });
   t.is(lines.length, 1);
-  t.regex(lines[0]!, / sim --search --rules 'my rules\.ts'$/);
+  t.regex(lines[0]!, / sim --search --core 'my core\.ts'$/);
 });

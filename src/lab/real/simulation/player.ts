@@ -22,6 +22,9 @@ const PORTS: SimulatedRunPorts = {
   createSimHost,
   runAsyncSimulation,
   runConsensusCase,
+  // Imported on demand, because few experiments replace the rule `reads`.
+  searchForStaleRead: async (...args) =>
+    (await import('#src/search/core/read-rule-search.ts')).searchForStaleRead(...args),
   readText: async (path) => decodeText(await readFile(path)),
   nowMs: () => performance.now(),
 };
