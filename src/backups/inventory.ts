@@ -14,6 +14,10 @@ export interface InventoryItem {
 
 export const formatMebibytes = (bytes = 0): string => `${(bytes / 1024 ** 2).toFixed(1)} MiB`;
 
+/** "0.0 MiB" would say that the few files of a new volume are not in the backup. */
+const formatStoredSize = (bytes: number): string =>
+  bytes > 0 && bytes < 1024 ** 2 / 10 ? `${Math.ceil(bytes / 1024)} KiB` : formatMebibytes(bytes);
+
 const counted = (count: string, noun: string): string => `${count} ${noun}${count === '1' ? '' : 's'}`;
 
 /** Lists the items of the last scheduled backup. Its objects are always in it. `keyFile` is where the key is known to be. */
@@ -22,7 +26,7 @@ export function inventoryOfLastBackup(
   { keyFile }: { keyFile?: string } = {},
 ): InventoryItem[] {
   const { writtenAt, volumes = '0', images = '0', uncovered, uncoveredClaims = '', region, authority } = record;
-  const sizes = `${formatMebibytes(Number(record.volumeBytes))}; the changes took ${formatMebibytes(Number(record.newBytes))}`;
+  const sizes = `${formatStoredSize(Number(record.volumeBytes))}; the changes took ${formatStoredSize(Number(record.newBytes))}`;
   const more = Number(uncovered) - uncoveredClaims.split(', ').length;
   const claims = `the content of ${uncoveredClaims}${more > 0 ? ` and ${more} more claims` : ''}`;
   const all: [InventoryItem['kind'], InventoryItem['state'], string | false | undefined][] = [

@@ -173,7 +173,7 @@ class ApplicationPlayer {
     const firstPlay = this.#faults.length;
     let isClose = false;
     for (let at = firstPlay; at < firstPlay + PLAYS_MAX && !this.#hasFindings(); at += 1) {
-      if (isClose) this.#control.show('one request would decide this fault, so it is played again');
+      if (isClose) this.#control.show('the result is within one request of the goal, so this fault is played again');
       await this.#inject(fault);
       if (at > firstPlay) this.#faults[at]!.firstPlay = firstPlay;
       await this.#requireRecovery();
