@@ -295,6 +295,22 @@ test('the Ingress that loses to a reserved or passed-through host is told why', 
   t.is(toldWith(true), 'passed.example is reserved by Ingress shop/passed');
 });
 
+test('a namespace that no request reaches cannot make a shared host ask for client certificates', (t) => {
+  const data = Object.fromEntries(Object.entries(TENANT_SECRETS.valid).map(([key, value]) => [key, btoa(value)]));
+  const askingHosts = (shop: Ingress[], spec: Partial<Spec>): string[] => {
+    const annotations = [['auth-tls-secret', 'own'] as const];
+    const newer = ingressOf('web', 'new', { rules: [{ host: 'x.example', path: '/admin' }], annotations, ...spec });
+    const secret = () => ({ metadata: {}, data });
+    const { table } = buildRoutingTable({ ...NO_REFERENCES, secret, ingresses: [...shop, newer] });
+    return (table.clientTrusts ?? []).flatMap(({ names }) => names);
+  };
+  const shop = shopOf(false);
+  t.deepEqual(askingHosts(shop, { isExclusive: true }), []);
+  t.deepEqual(askingHosts(shop, { hasDefaultBackend: true }), []);
+  const withoutRoot = shop.filter(({ metadata }) => metadata.name !== 'web');
+  t.deepEqual(askingHosts(withoutRoot, { hasDefaultBackend: true }), ['x.example']);
+});
+
 test('an Ingress whose aliases, paths and annotations multiply beyond the bound is closed, and stays small', (t) => {
   const rules = Array.from({ length: 200 }, (_, i) => ({ host: 'tenant.test', path: `/${i}` }));
   const many = Array.from({ length: 10_000 }, (_, i) => `a${i}.test`).join();

@@ -141,7 +141,12 @@ export class HostPaths {
     const trust = this.#trusts.get(host);
     if (trust === undefined) return;
     const places = [...this.#placesOf.get(host)].flatMap((id) => this.#places.get(id) ?? []);
-    const serving = new Set(places.map(({ winner }) => winner?.namespace));
+    // A rule for `/` leaves no request for a `defaultBackend`, or for the routes that answer 404.
+    const root = this.#places.get(rootPlaceOf(host));
+    const rootRule = root?.claims.find(({ entry }) => entry === root.winner)?.draft.route;
+    const takesRest = rootRule !== undefined && rootRule.conditions === undefined;
+    const reached = places.filter(({ claims }) => !takesRest || claims[0]?.draft.tier === 'rule');
+    const serving = new Set(reached.map(({ winner }) => winner?.namespace));
     const [oldest] = places
       .flatMap(({ claims }) => claims.map(({ entry }) => entry))
       .filter(({ clientTrust, namespace }) => clientTrust !== undefined && serving.has(namespace))
