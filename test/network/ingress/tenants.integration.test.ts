@@ -247,8 +247,11 @@ async function checkSite(
     const long = `?${'a'.repeat(2000)}`;
     await Promise.all([visit(`http://tenant.test/${long}`), visit(`https://tenant.test/${long}`)]);
     // A namespace that serves a path of a shared host may need client certificates for it.
-    const mayAsk = wanted === SITE && tenant.ingresses.some(({ rules }) => rules.some(({ path }) => path !== '/admin'));
+    const addsPath = tenant.ingresses.some(({ rules }) => rules.some(({ path }) => path !== '/admin'));
+    const hasDefaultBackend = tenant.ingresses.some((one) => one.hasDefaultBackend);
     for (const [url, answer] of Object.entries(wanted)) {
+      // Only default.test has no rule for `/`, and so leaves paths to a default backend.
+      const mayAsk = wanted === SITE && (addsPath || (hasDefaultBackend && url.includes('default.test')));
       const seen = await visit(url);
       if ((mayAsk ? seen.replace(', asking', '') : seen) !== answer)
         throw new Error(`${url} gives ${seen}, not ${answer}`);
@@ -308,6 +311,7 @@ test('a namespace that no request reaches cannot make a shared host ask for clie
   t.deepEqual(askingHosts(shop, { isExclusive: true }), []);
   t.deepEqual(askingHosts(shop, { hasDefaultBackend: true }), []);
   const withoutRoot = shop.filter(({ metadata }) => metadata.name !== 'web');
+  t.deepEqual(askingHosts(withoutRoot, { isExclusive: true }), []);
   t.deepEqual(askingHosts(withoutRoot, { hasDefaultBackend: true }), ['x.example']);
 });
 

@@ -141,12 +141,7 @@ export class HostPaths {
     const trust = this.#trusts.get(host);
     if (trust === undefined) return;
     const places = [...this.#placesOf.get(host)].flatMap((id) => this.#places.get(id) ?? []);
-    // A rule for `/` leaves no request for a `defaultBackend`, or for the routes that answer 404.
-    const root = this.#places.get(rootPlaceOf(host));
-    const rootRule = root?.claims.find(({ entry }) => entry === root.winner)?.draft.route;
-    const takesRest = rootRule !== undefined && rootRule.conditions === undefined;
-    const reached = places.filter(({ claims }) => !takesRest || claims[0]?.draft.tier === 'rule');
-    const serving = new Set(reached.map(({ winner }) => winner?.namespace));
+    const serving = this.#namespacesServing(host, places);
     const [oldest] = places
       .flatMap(({ claims }) => claims.map(({ entry }) => entry))
       .filter(({ clientTrust, namespace }) => clientTrust !== undefined && serving.has(namespace))
@@ -157,6 +152,20 @@ export class HostPaths {
       this.#put('clientTrusts', key, oldest?.clientTrust && { ...oldest.clientTrust, names: [host] });
     trust.key = key;
     if (trust.rules === 0) this.#trusts.delete(host);
+  }
+
+  /** A route that only answers 404 counts if the host has no other, since it gives a namespace no say over another's site. */
+  #namespacesServing(host: string, places: HostPathClaims[]): Set<string> {
+    const won = places.flatMap(({ claims, winner }) => claims.find(({ entry }) => entry === winner) ?? []);
+    const root = won.find(({ draft }) => placeOf(draft) === rootPlaceOf(host));
+    // A rule for `/` leaves no request for a `defaultBackend`.
+    const isRestTaken = root !== undefined && root.draft.route.conditions === undefined;
+    const serving = won.filter(({ draft, entry }) =>
+      draft.tier === 'default'
+        ? !isRestTaken && entry.ingress.spec?.defaultBackend !== undefined
+        : draft.tier === 'rule',
+    );
+    return new Set((serving.length > 0 ? serving : won).map(({ entry }) => entry.namespace));
   }
 
   #countRegexRule(host: string, more: 1 | -1): void {
