@@ -269,8 +269,9 @@ const sharesOf = (shares: ReplicasByCluster): Record<ClusterName, ClusterReplica
  * Turns the desired shares into the next safe step. Invariant: moving replicas between clusters never reduces the
  * number that are available. A cluster that is giving up replicas keeps them until the other clusters report that their
  * replacements are available, and releases them gradually as those reports arrive. Applying the desired shares at once
- * would stop the old Pods while the new ones are still starting, or can never start, and cause an outage. Replicas that
- * are not available, including those in lost clusters, are not kept, since they serve nothing.
+ * would stop the old Pods while the new ones are still starting, or can never start, and cause an outage. Available
+ * replicas are kept first, then those that are still starting, because their report may be on its way. Those in lost
+ * clusters are not kept.
  */
 function keepReplicasUntilReplaced(
   wanted: ReplicasByCluster,
@@ -296,13 +297,17 @@ function keepReplicasUntilReplaced(
   let missing = total;
   for (const [name, replicas] of wanted) missing -= Math.min(replicas, answering(name));
   const shares = new Map(wanted);
-  for (const [name, { replicas }] of Object.entries(previous.shares)) {
-    const target = wanted.get(name) ?? 0;
-    const had =
-      input.previous === undefined ? replicas : replicasKeptInCluster(record, input.previous, name, answering(name));
-    if (lost.has(name) || had <= target) continue;
-    const extra = Math.min(Math.max(0, missing), Math.max(0, Math.min(had, answering(name)) - target));
-    if (extra > 0) shares.set(name, target + extra);
+  const placed = Object.entries(previous.shares).flatMap(([name, { replicas }]): [ClusterName, number][] => {
+    if (lost.has(name)) return [];
+    const { previous: stored } = input;
+    return [[name, stored === undefined ? replicas : replicasKeptInCluster(record, stored, name, answering(name))]];
+  });
+  const available = placed.map(([name, replicas]) => [name, Math.min(replicas, answering(name))] as const);
+  for (const [name, replicas] of [...available, ...placed]) {
+    const share = shares.get(name) ?? 0;
+    const extra = Math.min(missing, replicas - share);
+    if (extra <= 0) continue;
+    shares.set(name, share + extra);
     missing -= extra;
   }
   return shares;

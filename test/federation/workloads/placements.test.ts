@@ -139,3 +139,23 @@ test("replicasKeptInCluster exceeds a cluster's share only while some replicas a
   );
   t.is(replicasKeptInCluster(deployment(5), { ...placement, reason: 'Unschedulable' }, 'a', 4), 2);
 });
+
+test('replacements that are not yet reported stay when the lost cluster returns without its replicas', (t) => {
+  const reported = Object.entries({ a: 1, b: 1, c: 3 }).map(([name, available]): [string, CopyStatusRecord] => [
+    name,
+    { type: '', uid: 'u', generation: 0, applied: true, health: 'Healthy', available },
+  ]);
+  const previous: ClusterPlacementRecord = {
+    uid: 'u',
+    generation: 6,
+    shares: { b: { replicas: 2 }, c: { replicas: 4 } },
+    lost: { a: { replicas: 2 } },
+    reason: 'Success',
+    plannedAt: '1970-01-01T00:00:00Z',
+  };
+  const members = ['a', 'b', 'c'].map((name) => member(name, { pods: 20 }));
+  const input = { record: deployment(6), members, previous, reported: new Map(reported), nowMs: 0 };
+  const { a, b, c } = planClusterPlacement(input)!.shares;
+  t.is(a!.replicas, 2);
+  t.is(b!.replicas + c!.replicas, 5);
+});
