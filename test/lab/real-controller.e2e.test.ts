@@ -189,7 +189,13 @@ if (isLong) {
     const place = await placeOf(t);
     const rbac = 'rbac.authorization.k8s.io';
     const metadata = { name: 'operator' };
-    const pod = { serviceAccountName: 'operator', containers: [{ name: 'main', image: 'none', command: OPERATOR }] };
+    // Without an engine, a Pod has an empty /tmp and /var, where the checkout may be.
+    const volumeMounts = [{ name: 'checkout', mountPath: PROJECT, readOnly: true }];
+    const pod = {
+      serviceAccountName: 'operator',
+      containers: [{ name: 'main', image: 'none', command: OPERATOR, volumeMounts }],
+      volumes: [{ name: 'checkout', hostPath: { path: PROJECT } }],
+    };
     const labels = { app: 'operator' };
     const rules = [{ apiGroups: ['', 'example.com'], resources: ['*'], verbs: ['*'] }];
     const binding = { roleRef: { kind: 'Role', ...metadata }, subjects: [{ kind: 'ServiceAccount', ...metadata }] };
