@@ -5,6 +5,7 @@ import type { ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
 import { buildReportFigures } from '#src/lab/measurement/report.ts';
 import type { ExperimentResults } from '#src/lab/measurement/results.ts';
 import { experimentWarnings, pairedDifferenceRows } from '#src/lab/measurement/text.ts';
+import { judgeMeasurement } from '#src/lab/measurement/verdict.ts';
 import { waterfallTables } from '#src/lab/waterfall/figure.ts';
 import { readTrial } from './play.ts';
 import { reportPageOf } from './reports.ts';
@@ -72,32 +73,39 @@ test('a report without notes, origin and source has no empty box', (t) => {
   t.false(html.includes('<pre></pre>'));
 });
 
-test('saved results with places, work and throughput are drawn over time', (t) => {
-  const results = JSON.parse(
-    readFileSync(new URL('../fixtures/results-with-throughput.json', import.meta.url), 'utf8'),
+const savedResultsWith = (name: string): ExperimentResults =>
+  JSON.parse(
+    readFileSync(new URL(`../fixtures/results-with-${name}.json`, import.meta.url), 'utf8'),
   ) as ExperimentResults;
+
+test('saved results with places, work and throughput are drawn over time', (t) => {
+  const results = savedResultsWith('throughput');
   const names = buildReportFigures(results).map(({ name }) => name);
   t.true(names.includes('reads-over-time') && names.includes('writes-over-time'), names.join());
 });
 
 test('saved results keep what distorts their figures', (t) => {
-  const results = JSON.parse(
-    readFileSync(new URL('../fixtures/results-with-distortions.json', import.meta.url), 'utf8'),
-  ) as ExperimentResults;
+  const results = savedResultsWith('distortions');
   t.regex(experimentWarnings(results).join(), /ended without a leader.*ended while requests waited/);
 });
 
 test('saved results keep why a measure is absent', (t) => {
-  const results = JSON.parse(
-    readFileSync(new URL('../fixtures/results-with-absent-measures.json', import.meta.url), 'utf8'),
-  ) as ExperimentResults;
+  const results = savedResultsWith('absent-measures');
   t.regex(experimentWarnings(results).join(), /apart: failoverMs is absent: in 1 of 1 runs nobody led/);
 });
 
+test('saved results keep the cost of a turn, and what the search for a stale read covered', (t) => {
+  const results = savedResultsWith('turns-and-read-search');
+  t.like(results.experiment.world, { work: { turnMs: 0.65 } });
+  t.is(judgeMeasurement(results).checks.find(({ name }) => name === 'no stale read in a search')?.applied, 7849);
+});
+
+test("saved results keep the cause of a story's finding", (t) => {
+  t.like(judgeMeasurement(savedResultsWith('story-finding')).findings, [{ cause: 'readyPods of Service/web' }]);
+});
+
 test('the waterfalls of saved results are drawn and listed', (t) => {
-  const results = JSON.parse(
-    readFileSync(new URL('../fixtures/results-with-waterfalls.json', import.meta.url), 'utf8'),
-  ) as ExperimentResults;
+  const results = savedResultsWith('waterfalls');
   const html = reportPageOf(results);
   t.regex(html, /aria-label="Waterfall of 306 ms from the user's write to a Pod's first traffic".*>bind Pod</);
   const [, rollout] = waterfallTables(results);

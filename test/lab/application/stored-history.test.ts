@@ -46,3 +46,8 @@ test("a stored history keeps the visitors' requests", (t) => {
     errors: ['61 × no answer in 2 s'],
   });
 });
+
+test('a stored history keeps which plays belong to one fault', (t) => {
+  const run = readHistory('application-history-with-repeated-fault');
+  t.like(costOfFault({ successPercent: 99, timeoutMs: 2000, latencies: [] }, run, 2).together, { plays: 3, failed: 3 });
+});
