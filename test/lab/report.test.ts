@@ -45,6 +45,11 @@ test('in a grid, each variant is compared with those that differ from it in one 
   );
 });
 
+test('the difference of two percentages is given in points', (t) => {
+  const text = 'tier: nodes\nvary: { members: [3, 5] }\nmeasures: [storedShare]';
+  t.is(pairedDifferenceRows(resultsOf(text, (at) => ({ storedShare: [[40, 60][at]!] })))[1]?.[2], '+20 points');
+});
+
 for (const [values, isLog] of [
   ['1ms, 10ms, 20ms', false],
   ['1ms, 10ms, 100ms', true],

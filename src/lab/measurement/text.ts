@@ -88,7 +88,9 @@ export function pairedDifferenceRows(results: ExperimentResults): string[][] {
       const verdict = isSame
         ? 'equal in all pairs'
         : (significantDirection(difference) ?? describeUnclearDifference(difference));
-      const by = `${sign}${formatMeasurement(mean)} ${unitOf(measure)}`.trim();
+      // '+19 %' would be read as a ratio.
+      const unit = unitOf(measure) === '%' ? 'points' : unitOf(measure);
+      const by = `${sign}${formatMeasurement(mean)} ${unit}`.trim();
       rows.push([name, measure, by, spanOf(difference), String(count), verdict]);
     }
   }
