@@ -50,7 +50,7 @@ test.serial('kontiki sim prints a failure with the command that reproduces it, a
 });
 
 test.serial(
-  'a consensus-tier failure prints the command to shrink it, and shrinking a passing seed writes no file',
+  'a consensus-tier failure prints the commands to shrink it and to replay the result, and shrinking a passing seed writes no file',
   async (t) => {
     const failing = ['--tier', 'consensus', '--profile', 'flaky', '--mutation', 'no-dedup'];
     const found = (await printed([...failing, '--seed', '3'])).lines.join('\n');
@@ -69,6 +69,9 @@ test.serial(
     t.is(code, 0);
     t.is(lines[0], 'seed 391 passes with --tier consensus --profile hostile; there is nothing to shrink');
     t.false(existsSync(file));
+
+    const shrunk = await printed([...failing, '--seed', '3', '--shrink', '--json', file]);
+    t.true(shrunk.lines.join('\n').includes(`  again: npm run -s kontiki -- lab replay ${file}\n`));
   },
 );
 

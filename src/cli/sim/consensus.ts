@@ -8,7 +8,7 @@ import { shrinkConsensusCase } from '#src/sim/consensus/shrink.ts';
 import { runConsensusCase } from '#src/lab/real/simulation/consensus-case.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { resolveOutputFlags } from '../output-flags.ts';
-import { type ParsedFlags, UsageError } from '../usage.ts';
+import { type ParsedFlags, quoteShellWord, UsageError } from '../usage.ts';
 import type { PrintLine, SimResult } from './sim-verdict.ts';
 import type { SimOptions } from '#src/lab/simulated/seed-options.ts';
 import type { SimSeedOutcome } from '#src/lab/simulated/seed-totals.ts';
@@ -49,17 +49,26 @@ export async function replayConsensusCaseFile(path: string, flags: ParsedFlags):
   return result.violations.length > 0 ? 1 : 0;
 }
 
-/** Finds the first of these seeds that fails, and shrinks it to the smallest failing test case. */
+/** Finds the first of these seeds that fails, and shrinks it to the smallest failing test case, which `caseFile` is to get. */
 export async function shrinkFirstFailingSeed(
-  { first, count }: { first: number; count: number },
+  { first, count, caseFile }: { first: number; count: number; caseFile: string | undefined },
   wanted: SimOptions,
   print: PrintLine,
 ): Promise<SimResult> {
   const evidence = new SeedEvidence();
   for (let seed = first; seed < first + count; seed += 1) {
     const result = await runConsensusCase(caseOf(seed, wanted));
-    evidence.add(seed, result, repeatCommand(seed, wanted));
-    if (result.violations.length > 0) return { evidence: evidence.sum(), saved: await shrinkAndPrint(result, print) };
+    if (result.violations.length === 0) {
+      evidence.add(seed, result, repeatCommand(seed, wanted));
+      continue;
+    }
+    const { saved, isShrunk } = await shrinkAndPrint(result, print);
+    const again =
+      isShrunk && caseFile !== undefined
+        ? `${KONTIKI_INVOCATION} lab replay ${quoteShellWord(caseFile)}`
+        : repeatCommand(seed, wanted);
+    evidence.add(seed, result, again);
+    return { evidence: evidence.sum(), saved };
   }
   const which = count === 1 ? `seed ${first} passes` : `seeds ${first} to ${first + count - 1} pass`;
   print(`${which} with ${optionsOf(wanted)}; there is nothing to shrink`);
@@ -68,7 +77,10 @@ export async function shrinkFirstFailingSeed(
 }
 
 /** Returns the case to save. */
-async function shrinkAndPrint(failed: ConsensusSimResult, print: PrintLine): Promise<object> {
+async function shrinkAndPrint(
+  failed: ConsensusSimResult,
+  print: PrintLine,
+): Promise<{ saved: object; isShrunk: boolean }> {
   print(`seed ${failed.seed}: ${failed.violations[0]?.kind}`);
   const found = await shrinkConsensusCase({
     failed,
@@ -79,12 +91,12 @@ async function shrinkAndPrint(failed: ConsensusSimResult, print: PrintLine): Pro
   });
   if (!found) {
     print(`seed ${failed.seed} fails, but its recorded faults alone do not reproduce the failure`);
-    return { violations: failed.violations, case: failed.played };
+    return { saved: { violations: failed.violations, case: failed.played }, isShrunk: false };
   }
   print(`${found.kind}: ${found.message}`);
   for (const { atMs, kind, nodes, lastsMs, amount } of found.played.faults ?? [])
     print(`  ${atMs.toFixed(0)} ms: ${kind} ${nodes.join(', ')} for ${lastsMs} ms (${amount})`);
-  return { kind: found.kind, message: found.message, case: found.played };
+  return { saved: { kind: found.kind, message: found.message, case: found.played }, isShrunk: true };
 }
 
 function caseOf(seed: number, { profile, nodes, mutation, core }: SimOptions): ConsensusSimCase {

@@ -142,9 +142,11 @@ async function simulate(args: string[]): Promise<number> {
     return playSpreadSeeds(flags, folders, (print) =>
       runSeeds(flags, { wanted, seed, count, minutes, print, folders }),
     );
+  const { json } = flags.values;
+  const caseFile = typeof json === 'string' && json !== '-' ? json : undefined;
   return playToSimVerdict(flags, (print) => {
     if (mutants === true) return huntWithRandomRuns({ minutes: minutes || 10, seed, print });
-    if (shrink === true) return shrinkFirstFailingSeed({ first: seed, count }, wanted, print);
+    if (shrink === true) return shrinkFirstFailingSeed({ first: seed, count, caseFile }, wanted, print);
     return runSeeds(flags, { wanted, seed, count, minutes, print });
   });
 }
