@@ -69,11 +69,12 @@ for (const [age, goMod] of Object.entries({
     t.regex(readFileSync(join(cwd, 'kontiki/main.go'), 'utf8'), /"example.com\/operator\/api\/v1"/);
     cpSync(join(import.meta.dirname, 'shapes'), join(cwd, 'kontiki'), { recursive: true });
     await run('go', ['build', '-mod=mod', '-o', 'check', './kontiki'], { cwd });
-    const play = async (variant: string) =>
-      (await lab('run', join(cwd, 'kontiki/experiment.yaml'), '--variant', variant, '--deviations', '1')).text;
+    const play = async (variant: string, deviations = '1') =>
+      (await lab('run', join(cwd, 'kontiki/experiment.yaml'), '--variant', variant, '--deviations', deviations)).text;
     t.regex(await play('plain'), /^✔ (?![^]*no proof)[^]*it wrote: (?=.*Secret)(?=.*ServiceAccount)/);
     t.regex(await play('deaf'), /^✘ .*a reconcile of ConfigMap\/a by accounts would change ServiceAccount\/a/);
-    t.regex(await play('unstructured'), /^✔ /);
+    t.regex(await play('unstructured', '2'), /^✔ /);
+    t.regex(await play('cached', '2'), /^✘ .*there are 2 of Secret[^]*in an old cache/);
     t.regex(await play('chance'), /^✔ [^]*! no proof/);
     const { finding } = await lab('run', join(cwd, 'kontiki/experiment.yaml'), '--variant', 'forgetful');
     const confirmed = await lab('replay', finding, '--target', 'local', '--data', join(cwd, 'cluster'));

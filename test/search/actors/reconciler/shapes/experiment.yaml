@@ -10,4 +10,5 @@ variants:
   # No webhook runs on a cluster, so this one needs no defaults.
   forgetful: { env: { SHAPE: forgetful } }
   unstructured: { env: { SHAPE: unstructured } }
+  cached: { env: { SHAPE: cached } }
   chance: { env: { SHAPE: chance } }

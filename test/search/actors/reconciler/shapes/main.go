@@ -29,7 +29,11 @@ var shape = os.Getenv("SHAPE")
 type operator struct{ ctrl.Manager }
 
 func main() {
-	o := operator{NewChecker(scheme.Scheme).Manager()}
+	checker := NewChecker(scheme.Scheme)
+	if shape == "cached" {
+		checker.CacheUnstructured()
+	}
+	o := operator{checker.Manager()}
 	o.requireCluster()
 	must(o.GetFieldIndexer().IndexField(context.Background(), &corev1.Secret{}, "part", func(secret client.Object) []string {
 		return []string{secret.GetLabels()["part"]}
@@ -104,6 +108,9 @@ func (o operator) createSecrets(ctx context.Context, note *corev1.ConfigMap) err
 		}
 		return o.createSecret(ctx, note, "right", "right")
 	}
+	if shape == "unstructured" || shape == "cached" {
+		return o.createUnlessListed(ctx, note)
+	}
 	if shape != "chance" {
 		return o.createSecret(ctx, note, "left", "left")
 	}
@@ -113,6 +120,17 @@ func (o operator) createSecrets(ctx context.Context, note *corev1.ConfigMap) err
 		creates = append(creates, func() error { return o.createSecret(ctx, note, part, name) })
 	}
 	return errors.AggregateGoroutines(creates...)
+}
+
+// createUnlessListed makes a second Secret if its list comes from a cache.
+func (o operator) createUnlessListed(ctx context.Context, note *corev1.ConfigMap) error {
+	found := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": "v1", "kind": "SecretList"}}
+	if err := o.GetClient().List(ctx, found, client.InNamespace(note.Namespace)); err != nil || len(found.Items) > 0 {
+		return err
+	}
+	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: note.Namespace, GenerateName: "left-"}}
+	must(ctrl.SetControllerReference(note, secret, o.GetScheme()))
+	return o.GetClient().Create(ctx, secret)
 }
 
 func (o operator) createSecret(ctx context.Context, note *corev1.ConfigMap, part, name string) error {
