@@ -183,3 +183,13 @@ test('a write that a lowered command version cannot express fails without delayi
   await t.throwsAsync(cluster.settle(writes[1]!), { code: 'REPLICA_VERSION' });
   t.true(cluster.world.nowMs() - beganMs < 1000, 'before its deadline');
 });
+
+test('two changes of the command version at once take effect one after the other, and both succeed', async (t) => {
+  const cluster = await new Cluster().up();
+  await upTo(NEWEST, cluster);
+  const { members, store } = (await cluster.leader()).replica;
+  await cluster.settle(members.changeCommandVersion(1));
+  await t.notThrowsAsync(cluster.settle(Promise.all([NEWEST, 2].map((to) => members.changeCommandVersion(to)))));
+  t.is(store.commandVersion, 2);
+  t.true(await cluster.converged());
+});

@@ -10,10 +10,10 @@
  */
 import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { ENCRYPTION_MARKER_KEY } from '#src/base/store/command.ts';
-import type { ProposedEntryId, RaftDriver } from '../consensus/consensus.ts';
+import type { RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaContext } from '../parts.ts';
 import type { ReplicaStateMachine } from '../state/state.ts';
 import { type SupportedCommandVersions, validateSupportedVersions } from '../message-validation.ts';
@@ -30,6 +30,13 @@ interface Parts extends ReplicaContext {
   readonly state: ReplicaStateMachine;
 }
 
+interface VersionChange {
+  readonly to: number;
+  readonly index: number;
+  /** The version once the entry was applied. A later change may have replaced it before the proposer looks. */
+  result?: number;
+}
+
 export class CommandVersionManager {
   readonly #parts: Parts;
   #term: number | undefined;
@@ -39,10 +46,10 @@ export class CommandVersionManager {
   #polling = false;
   #reported = '';
   /**
-   * Set while a command that lowers the version is in this leader's log but not yet applied. No command of a higher
-   * version may follow it.
+   * The change of the version that is in this leader's log but not yet applied. No command of a higher version may follow
+   * it. There is at most one, because a raise that followed a greater raise would lower the version.
    */
-  #lowering: { to: number; index: number } | undefined;
+  #pending: VersionChange | undefined;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -61,23 +68,24 @@ export class CommandVersionManager {
    */
   allowed(): number {
     if (this.#term === undefined) return 1;
-    return Math.min(this.#parts.store.commandVersion, this.#lowering?.to ?? Infinity);
+    return Math.min(this.#parts.store.commandVersion, this.#pending?.to ?? Infinity);
   }
 
   /** Called with the term in which this member leads, or undefined when it stops leading; see `Leadership`. */
   leads(term: number | undefined): void {
     this.#term = term;
-    this.#lowering = undefined;
+    this.#pending = undefined;
     this.#pollAt = 0;
     this.#reported = '';
   }
 
   applied(): void {
     const { commandVersion } = this.#parts.store;
-    // A command that lowers the command version may still take effect until its index is applied, however long ago it
-    // was proposed.
-    if (this.#lowering !== undefined && this.#parts.state.applier.appliedIndex >= this.#lowering.index)
-      this.#lowering = undefined;
+    // A change may still take effect until its index is applied, however long ago it was proposed.
+    if (this.#pending !== undefined && this.#parts.state.applier.appliedIndex >= this.#pending.index) {
+      this.#pending.result = commandVersion;
+      this.#pending = undefined;
+    }
     if (commandVersion === this.#seen) return;
     const lowered = commandVersion < this.#seen;
     this.#parts.log.info("the cluster's command version (Raft entry format) changed", {
@@ -128,15 +136,17 @@ export class CommandVersionManager {
     }
     const unable = (await this.#releases()).filter(({ commands }) => to < commands.min || to > commands.max);
     if (unable.length > 0) throw refused(`${unable.map(describe).join(', ')}; start other programs there first`);
-    if (this.#term !== term) throw this.#parts.consensus.notLeader();
-    const place = this.#propose(to);
-    if (place === undefined) throw this.#parts.consensus.notLeader();
-    if (to < commandVersion) this.#lowering = { to, index: place.index };
     const deadlineAt = this.#parts.clock.monotonicMs() + CHANGE_TIMEOUT_MS;
-    while (this.#parts.store.commandVersion !== to) {
-      if (this.#term === term && this.#parts.state.applier.appliedIndex >= place.index) {
-        throw refused('a lease was granted or a Secret encrypted meanwhile; look again');
-      }
+    while (this.#term === term && this.#pending !== undefined) {
+      if (this.#parts.clock.monotonicMs() >= deadlineAt)
+        throw refused(`its change to ${this.#pending.to} is not yet applied; try again`);
+      await pause(this.#parts.clock, POLL_MS);
+    }
+    if (this.#term !== term) throw this.#parts.consensus.notLeader();
+    const change = this.#propose(to);
+    if (change === undefined) throw this.#parts.consensus.notLeader();
+    while ((change.result ?? this.#parts.store.commandVersion) !== to) {
+      if (change.result !== undefined) throw refused('a lease was granted or a Secret encrypted meanwhile; look again');
       if (this.#parts.clock.monotonicMs() >= deadlineAt || this.#term !== term) {
         const why = `the command version is ${this.#parts.store.commandVersion}, its change to ${to} was not seen; look again`;
         throw new Fault('REPLICA_OUTCOME_UNKNOWN', why, 'later');
@@ -150,21 +160,24 @@ export class CommandVersionManager {
     try {
       const releases = await this.#releases();
       const unable = releases.filter(({ commands, hold }) => Math.min(commands.max, hold ?? Infinity) < to);
+      const isNext = this.#parts.store.commandVersion === to - 1 && this.#pending === undefined;
       if (unable.length > 0) this.#reportUnable(to, unable);
-      else if (this.#term === term && this.#parts.store.commandVersion === to - 1 && this.#hold === undefined)
-        this.#propose(to);
+      else if (this.#term === term && isNext && this.#hold === undefined) this.#propose(to);
     } finally {
       this.#polling = false;
     }
   }
 
-  #propose(to: number): ProposedEntryId | undefined {
+  #propose(to: number): VersionChange | undefined {
+    assert(this.#pending === undefined, 'two changes of the command version are under way');
     this.#parts.mark('replica: command version proposed');
     this.#parts.log.info('proposing to raise the command version (Raft entry format)', {
       current: this.#parts.store.commandVersion,
       to,
     });
-    return this.#parts.consensus.propose(encodeStoreCommand({ version: 2, type: 'setVersion', to }));
+    const place = this.#parts.consensus.propose(encodeStoreCommand({ version: 2, type: 'setVersion', to }));
+    this.#pending = place && { to, index: place.index };
+    return this.#pending;
   }
 
   /**
