@@ -22,7 +22,7 @@ import { type ClusterObjectLabels, SYNCED_CLUSTER_LABELS_ANNOTATION } from './cl
 import type { LocalClusterWriter } from './default-access.ts';
 import { performPropagatedCopyStep } from './local-writes.ts';
 import { CLUSTER_PROVIDER_LABEL, CLUSTER_UNREACHABLE_AFTER_MS } from './members.ts';
-import { apiVersionKindOf } from './records.ts';
+import { apiVersionKindOf, type PropagatedObjectKey, propagatedObjectKeyOf } from './records.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { KNOWN_CLUSTERS_CONFIG_MAP } from './known-clusters.ts';
 import { LEGACY_KEYS_SECRET } from './secret-keys.ts';
@@ -237,7 +237,11 @@ const summaryOf = ({ allocatable, requested }: NonNullable<FederatedClusterView[
   return { allocatable: quantities(allocatable), allocated: quantities(requested) };
 };
 
-const BINDINGS = ['resourcebindings', 'clusterresourcebindings'];
+const BINDINGS = ['resourcebindings', 'clusterresourcebindings'].map((resource): ResourceRef => ({
+  group: 'work.karmada.io',
+  version: 'v1alpha2',
+  resource,
+}));
 const IMPORTS: ResourceRef = { group: 'multicluster.x-k8s.io', version: 'v1beta1', resource: 'serviceimports' };
 
 interface Binding extends KubeObject {
@@ -275,8 +279,7 @@ async function releaseCopies(writer: LocalClusterWriter): Promise<void> {
  */
 async function unmarkObjects(writer: LocalClusterWriter): Promise<void> {
   const { client } = writer;
-  for (const resource of BINDINGS) {
-    const type = { group: 'work.karmada.io', version: 'v1alpha2', resource };
+  for (const type of BINDINGS) {
     for (const binding of await allOf<Binding>(writer, type)) {
       const { apiVersion, kind, name, namespace } = binding.spec.resource;
       const found = client.kinds().find((one) => apiVersionKindOf(one) === `${apiVersion}/${kind}`);
@@ -292,6 +295,21 @@ async function unmarkObjects(writer: LocalClusterWriter): Promise<void> {
       await unlessRefused(() =>
         performPropagatedCopyStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined }),
       );
+    }
+  }
+}
+
+/** Deletes the bindings of objects that are no longer propagated, since they would still show the last placement. */
+export async function removeStaleBindings(
+  writer: LocalClusterWriter,
+  propagated: ReadonlyMap<PropagatedObjectKey, unknown>,
+): Promise<void> {
+  for (const type of BINDINGS) {
+    for (const binding of await allOf<Binding>(writer, type)) {
+      // A binding without an owner was not written by the federation.
+      if (binding.metadata?.ownerReferences === undefined) continue;
+      const { apiVersion, kind, ...metadata } = binding.spec.resource;
+      if (!propagated.has(propagatedObjectKeyOf({ apiVersion, kind, metadata }))) await remove(writer, type, binding);
     }
   }
 }

@@ -7,6 +7,7 @@ import { localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { msUntilRetentionExpires, watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
+import { removeStaleBindings } from './cluster-objects.ts';
 import type { LocalClusterWriter } from './default-access.ts';
 import { performPropagatedCopyStep, writeAggregatedStatus, writeResourceBinding } from './local-writes.ts';
 import {
@@ -27,8 +28,10 @@ import { aggregateCopyStatuses } from './status-summary.ts';
 
 export class OwnerClusterStatusWriter {
   readonly #context: FederationSyncContext;
-  /** The last written text of each binding, so that it is written only when it changes. */
+  /** The last written text of each binding, so that it is written only when it changes. Empty during a write. */
   readonly #bindings = new Map<PropagatedObjectKey, string>();
+  /** True at first, because an earlier leader may have ended before it deleted them. */
+  #mayHaveStaleBindings = true;
   /** The inputs of each object's last status write. While they are unchanged, the status is not compared again. */
   readonly #done = new Map<PropagatedObjectKey, readonly unknown[]>();
 
@@ -64,9 +67,18 @@ export class OwnerClusterStatusWriter {
         this.#done.set(key, inputs);
       });
     }
-    for (const key of this.#bindings.keys()) if (!shared.current.has(key)) this.#bindings.delete(key);
+    for (const key of this.#bindings.keys()) {
+      if (shared.current.has(key)) continue;
+      this.#bindings.delete(key);
+      this.#mayHaveStaleBindings = true;
+    }
     for (const key of this.#warned.keys()) if (!shared.current.has(key)) this.#warned.delete(key);
     for (const key of this.#done.keys()) if (!shared.current.has(key)) this.#done.delete(key);
+    if (!this.#mayHaveStaleBindings) return;
+    await errors.apart('cleanup', 'ResourceBindings', async () => {
+      await removeStaleBindings(writer, shared.current);
+      this.#mayHaveStaleBindings = false;
+    });
   }
 
   async #remove(writer: LocalClusterWriter, key: PropagatedObjectKey, object: KubeObject): Promise<void> {
@@ -106,6 +118,7 @@ export class OwnerClusterStatusWriter {
     const binding = buildResourceBinding(spread);
     const text = JSON.stringify(binding);
     if (this.#bindings.get(key) === text) return;
+    this.#bindings.set(key, '');
     await writeResourceBinding(writer, binding);
     this.#bindings.set(key, text);
     const { reason, message = '', shares } = spread.placement;

@@ -9,6 +9,7 @@ import { KARMADA_CLUSTERS } from '#src/federation/workloads/cluster-objects.ts';
 import { clusters, createPolicy, createWeb, GRACE_MS, NAMESPACE } from './clusters.ts';
 
 const namespace = NAMESPACE;
+const BINDINGS = { group: 'work.karmada.io', version: 'v1alpha2', resource: 'resourcebindings' };
 const DIVIDED = {
   replicaScheduling: {
     replicaSchedulingType: 'Divided',
@@ -38,8 +39,7 @@ test("a Deployment divided among clusters keeps its Pods spread through scaling 
   const copy = await c.deployment('a');
   t.is(copy.spec?.replicas, 2);
   t.is(copy.metadata.labels?.['kontiki/home'], 'b');
-  const bindings = { group: 'work.karmada.io', version: 'v1alpha2', resource: 'resourcebindings' };
-  const binding = await b.run(b.admin.get<KubeObject & { spec: object }>(bindings, 'web-deployment', { namespace }));
+  const binding = await b.run(b.admin.get<KubeObject & { spec: object }>(BINDINGS, 'web-deployment', { namespace }));
   t.like(binding.spec, { replicas: 6, clusters: [{ name: 'a', replicas: 2 }, { name: 'b' }, { name: 'c' }] });
 
   await b.run(b.admin.patch(DEPLOYMENTS, 'web', merge({ spec: { replicas: 9 } }), { namespace }));
@@ -111,4 +111,21 @@ test('a cluster gets a Deployment with its overrides applied and its dependencie
   const data = async (name: string): Promise<unknown> =>
     (await b.run(b.admin.get<KubeObject & { data: unknown }>(CONFIG_MAPS, name, { namespace }))).data;
   t.deepEqual([await data('settings'), await data('taken')], [{ x: '1' }, { mine: 'yes' }]);
+});
+
+test('an object that is no longer propagated loses its ResourceBinding', async (t) => {
+  const c = await clusters(t, ['a', 'b']);
+  const a = c.by['a']!;
+  const bound = async (): Promise<unknown[]> =>
+    (await a.run(a.admin.list(BINDINGS, { namespace }))).items.map(({ metadata }) => metadata?.name);
+  await a.run(a.admin.create(CONFIG_MAPS, { metadata: { name: 'settings', namespace } }));
+  await createPolicy(a, { clusterAffinity: { clusterNames: ['b'] } }, { propagateDeps: true });
+  await createWeb(a, 1, { envFrom: [{ configMapRef: { name: 'settings' } }] });
+  await c.pass(10_000);
+  t.deepEqual(await bound(), ['settings-configmap', 'web-deployment']);
+
+  const template = { spec: { containers: [{ name: 'main', image: 'one' }] } };
+  await a.run(a.admin.patch(DEPLOYMENTS, 'web', merge({ spec: { template } }), { namespace }));
+  await c.pass(10_000);
+  t.deepEqual(await bound(), ['web-deployment']);
 });
