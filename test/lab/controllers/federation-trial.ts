@@ -4,7 +4,12 @@
  * both clusters are checked.
  */
 import { readFileSync } from 'node:fs';
+import { buildStatusWrite } from '#actors/controllers/intent-context.ts';
+import { isApiError } from '#src/api/api-error.ts';
+import { localClusterView } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
+import type { Deployment } from '#src/api/objects/workloads.ts';
+import { DEPLOYMENTS } from '#src/api/resources.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Proposer } from '#src/base/store/command.ts';
@@ -15,7 +20,7 @@ import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { type ControllerVerdict, runControllerTrial } from '#src/lab/controllers/controllers.ts';
 import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
 import { CONTROLLER_FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
-import type { ControllerScenario, DifferenceFilter } from '#src/lab/controllers/run.ts';
+import type { ControllerScenario } from '#src/lab/controllers/run.ts';
 import type { ControllerRequestGate } from '#src/lab/controllers/stage.ts';
 import { API_ONLY_CLUSTER_ADMIN } from '#src/sim/admin.ts';
 import { ApiOnlyCluster } from '#src/lab/controllers/simulated/bare-cluster.ts';
@@ -54,8 +59,6 @@ class World {
   readonly shared = new CommittedLog();
   readonly clusters: Record<Site, ApiOnlyCluster>;
   readonly other: Site;
-  /** Whether the scenario has deleted the workload. */
-  isDeleted = false;
   readonly #authorities: ReadonlyMap<string, CertificateAuthority>;
   readonly #answers = new Map<string, Parameters<Federation['onAsk']>[1]>();
 
@@ -142,6 +145,26 @@ class World {
   }
 }
 
+/**
+ * Stands in for a cluster's Deployment controller and nodes, where every replica becomes available. A cluster keeps its
+ * replicas until their successors are available, so without these reports no move would end.
+ */
+function reportReplicasAvailable(cluster: ApiOnlyCluster): void {
+  const client = cluster.registry.clientFor(API_ONLY_CLUSTER_ADMIN);
+  cluster.follow(({ type, object }) => {
+    if (type === 'DELETED' || object.kind !== 'Deployment') return;
+    const here = localClusterView(object as Deployment);
+    const replicas = here.spec?.replicas ?? 1;
+    if ((here.status?.availableReplicas ?? 0) === replicas) return;
+    const status = { replicas, updatedReplicas: replicas, readyReplicas: replicas, availableReplicas: replicas };
+    void client.batch([buildStatusWrite(DEPLOYMENTS, here, status)]).then(([result]) => {
+      if (result?.ok !== false) return;
+      // The change that caused either error brings another event.
+      if (!isApiError(result.error, 'Conflict') && !isApiError(result.error, 'NotFound')) throw result.error;
+    });
+  });
+}
+
 export async function tryFederation(tested: Site, choose: Choice): Promise<ControllerVerdict> {
   const crypto = createSimCrypto({ clock: { wallMs: () => 0 }, prng: createPrng(1, 'authorities') });
   const authorities = new Map<string, CertificateAuthority>();
@@ -151,14 +174,10 @@ export async function tryFederation(tested: Site, choose: Choice): Promise<Contr
     world = new World(ground, tested, authorities);
     const other = world.clusters[world.other];
     await other.createNamespaces();
+    for (const site of SITES) reportReplicasAvailable(world.clusters[site]);
     const clientOf = (user: string) => other.registry.clientFor({ ...API_ONLY_CLUSTER_ADMIN, user });
     world.lead(world.other, { ...ground.portsOf('other leader'), clientOf, lead: () => other.log.term });
   };
-  const usual = createDifferenceFilter([TAKEN]);
-  const excuse: DifferenceFilter = (difference, fault) =>
-    world.isDeleted && /^ResourceBinding\b.* status\./.test(`${difference.object} ${difference.field}`)
-      ? 'a binding keeps the status that it had when its object stopped being propagated'
-      : usual(difference, fault);
   return await runControllerTrial({
     target: createSimControllerTarget({
       subject: (process) => world.lead(tested, process),
@@ -175,7 +194,7 @@ export async function tryFederation(tested: Site, choose: Choice): Promise<Contr
       expect: [],
     },
     story: storyOf(() => world),
-    excuse,
+    excuse: createDifferenceFilter([TAKEN]),
     choose,
     seed: 1,
     references: 2,
@@ -249,7 +268,6 @@ function storyOf(worldOf: () => World): ControllerScenario {
       );
       await step('leave berlin', apply(POLICY, policy(divided(HOME))));
       await step('move to berlin', apply(POLICY, policy(divided('berlin'))));
-      worldOf().isDeleted = true;
       await step('delete', () => amsterdam.send('DELETE', WEB));
     },
   };
