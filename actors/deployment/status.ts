@@ -189,6 +189,9 @@ function progressing(input: DeploymentStatusInput, counts: Counts, complete: boo
   // For a new ReplicaSet the stored counts belong to the previous template, so they cannot be compared.
   if (isNew ? (counts.updatedReplicas ?? 0) > 0 : madeProgress(deployment, counts))
     return progressWith('True', 'ReplicaSetUpdated', `${subject} is progressing.`);
+  // Recreate can wait for old Pods before any progress was reported. Without a condition, its deadline would never start.
+  if (before === undefined && fresh === undefined && replicaSets.length > 0)
+    return progressWith('True', 'ReplicaSetUpdated', `${subject} is progressing.`);
   if (isNew) {
     // A ReplicaSet that is older than its Deployment was adopted.
     return (fresh.metadata.creationTimestamp ?? '') < (deployment.metadata.creationTimestamp ?? '')
