@@ -131,7 +131,8 @@ export const ROWS: Row[] = [
   part('load.writesPerSecond', 80, GROUPS, { effect: ['writes', 40, 180] }),
   part('load.readsPerSecond', 60, GROUPS, { effect: ['reads', 40, 140] }),
   part('load.reads', 'local', GROUPS),
-  part('load.valueBytes', 10_000, GROUPS, { effect: ['bytesPerWrite', 19_000, 45_000] }),
+  // In 2 s, one write that crosses the edge of the window moves the mean by 5 %.
+  part('load.valueBytes', 10_000, GROUPS, { given: { duration: '10s' }, effect: ['bytesPerWrite', 19_000, 45_000] }),
   part('load.keys', 1, GROUPS, {
     given: { load: { reads: 'local', readsPerSecond: 100 }, network: { delay: '20ms' } },
   }),
