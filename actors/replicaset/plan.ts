@@ -16,6 +16,9 @@ import { rankPodsForDeletion } from './ranking.ts';
  */
 export const REPLICA_SET_BURST_PODS_MAX = 500;
 
+/** The API server cuts a longer `generateName`. */
+const GENERATED_NAME_PREFIX_MAX = 58;
+
 export interface PodRef {
   readonly namespace: string;
   readonly name: string;
@@ -120,10 +123,17 @@ function failureConditions({ replicaSet, failure, nowMs }: ReplicaSetInput): Rep
   const others = (replicaSet.status?.conditions ?? []).filter((condition) => condition.type !== 'ReplicaFailure');
   if (failure === undefined) return others;
   const before = findCondition(replicaSet.status?.conditions, 'ReplicaFailure');
-  // Keep the first message while the reason is unchanged, because the Pod name in the message changes with each
-  // attempt.
-  if (before?.reason === failure.reason) return [...others, before];
-  return [...others, { type: 'ReplicaFailure', status: 'True', lastTransitionTime: formatTime(nowMs), ...failure }];
+  if (before?.reason !== failure.reason)
+    return [...others, { type: 'ReplicaFailure', status: 'True', lastTransitionTime: formatTime(nowMs), ...failure }];
+  // Kubernetes keeps the first message, which then names a cause that may have passed long ago.
+  const isSameCause = causeIn(before.message ?? '', replicaSet) === causeIn(failure.message, replicaSet);
+  return [...others, isSameCause ? before : { ...before, message: failure.message }];
+}
+
+/** Removes from an error message what differs between attempts: the Pod's name, and numbers such as ports and times. */
+function causeIn(message: string, { metadata: { name = '' } }: ReplicaSet): string {
+  const podName = `${RegExp.escape(`${name}-`.slice(0, GENERATED_NAME_PREFIX_MAX))}\\w*`;
+  return message.replaceAll(new RegExp(`${podName}|\\d+`, 'g'), '');
 }
 
 function refOf(pod: Pod): PodRef {

@@ -551,6 +551,18 @@ test('a ReplicaSet keeps its ReplicaFailure condition only while Pods remain to 
   t.not(status, undefined, 'it is written');
 });
 
+test("a ReplicaSet's ReplicaFailure condition follows a new cause, and ignores a new Pod name or count", (t) => {
+  const first = set('new', 2);
+  const after = (replicaSet: typeof first, pod: string, cause: string) => {
+    const message = `pods "${first.metadata.name}-${pod}" is forbidden: ${cause}`;
+    return planReplicaSet({ replicaSet, pods: [], nowMs: NOW_MS, failure: { reason: 'FailedCreate', message } }).status;
+  };
+  const failing = { ...first, status: after(first, 'bbbbb', 'exceeded quota: team, used: pods=3')! };
+  t.is(after(failing, 'ccccc', 'exceeded quota: team, used: pods=4'), undefined);
+  const { conditions } = after(failing, 'ddddd', 'violates PodSecurity') ?? {};
+  t.regex(findCondition(conditions, 'ReplicaFailure')?.message ?? '', /violates PodSecurity/);
+});
+
 test('a ReplicaSet template that an earlier release stored without `divisor` still matches its Deployment', (t) => {
   const limit = (more: object) => ({
     name: 'c',
