@@ -171,12 +171,15 @@ function judgeRequests(observed: ObservedRule, site: SiteFacts): JudgedRequests 
   };
   const visits = readVisits(rule, (last) => isVisitOutdated(last, site));
   const recoveredAgoMs = Math.min(...rule.records.map(({ visit }) => visit?.recoveredAgoMs ?? Infinity));
-  const visitors = readVisitors(rule, {
+  const reading = readVisitors(rule, {
     isCurrent: (one) => isOfPresentPod(one, site) && (one.status === SERVED || one.agoMs < recoveredAgoMs),
     servedWithinMs: isStatusMisleading(visits) ? 0 : visits.is === 'fail' ? visits.failingForMs : Infinity,
   });
-  const verdict = judgeSite({ entrance: 'open', visitors: visitors.is, visits: visits.is }).is;
   const isPathSecret = readVisitAnnotations(site.object.metadata?.annotations).wishes?.path !== undefined;
+  // A few requests can all fail by chance. A home page that is served shows that some succeed; a path made for checks does not.
+  const isHomeServed = visits.is === 'page' && !isPathSecret;
+  const visitors: VisitorReading = isHomeServed && reading.is === 'fail' ? { ...reading, is: 'some fail' } : reading;
+  const verdict = judgeSite({ entrance: 'open', visitors: visitors.is, visits: visits.is }).is;
   return { rule, visits, visitors, verdict, isPathSecret, nowMs: site.nowMs };
 }
 
