@@ -25,7 +25,7 @@ import type { CertificateStanding } from './served-certificates.ts';
 import { describeWhatVisitorsSee, findSiteFailure, type JudgedRequests } from './site-failures.ts';
 import { byAge, isSameSiteRule, mergeRecordsByRule, type ObservedRule, type SiteRuleName } from './site-rules.ts';
 import { judgeSite, verdictFieldsOf, worstSiteRuleOf } from './site-verdict.ts';
-import { readVisitors, unservedMsOf } from './site-visitors.ts';
+import { readVisitors, unservedMsOf, type VisitorReading } from './site-visitors.ts';
 import {
   downtimeMsOf,
   isStatusMisleading,
