@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { accessSync, constants, rmSync, statSync } from 'node:fs';
+import { accessSync, constants, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -28,7 +28,9 @@ export const qemuProgramOf = (architecture: Architecture): string => MACHINES[ar
 function hasKvm(architecture: Architecture): boolean {
   try {
     accessSync('/dev/kvm', constants.W_OK);
-    return process.arch === MACHINES[architecture].host;
+    // Some hosts offer a KVM without hardware support (PVM), on which a stock kernel does not boot.
+    const hasHardware = process.arch !== 'x64' || /\b(?:vmx|svm)\b/.test(readFileSync('/proc/cpuinfo', 'utf8'));
+    return hasHardware && process.arch === MACHINES[architecture].host;
   } catch {
     return false; // The machine has none.
   }
