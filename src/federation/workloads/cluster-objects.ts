@@ -306,11 +306,27 @@ export async function removeStaleBindings(
 ): Promise<void> {
   for (const type of BINDINGS) {
     for (const binding of await allOf<Binding>(writer, type)) {
-      // A binding without an owner was not written by the federation.
-      if (binding.metadata?.ownerReferences === undefined) continue;
       const { apiVersion, kind, ...metadata } = binding.spec.resource;
-      if (!propagated.has(propagatedObjectKeyOf({ apiVersion, kind, metadata }))) await remove(writer, type, binding);
+      if (!propagated.has(propagatedObjectKeyOf({ apiVersion, kind, metadata })))
+        await removeOwnBinding(writer, type, binding);
     }
+  }
+}
+
+/** Another program, such as Karmada, may keep bindings of the same kind. Only the whole object has its field managers. */
+async function removeOwnBinding(
+  { client, term }: LocalClusterWriter,
+  type: ResourceRef,
+  binding: Binding,
+): Promise<void> {
+  const { name = '', namespace } = binding.metadata ?? {};
+  const place = { ...(namespace && { namespace }) };
+  try {
+    const { metadata: { managedFields = [] } = {} } = await client.get<KubeObject>(type, name, place);
+    if (managedFields.some(({ manager = '' }) => MANAGERS.has(manager)))
+      await client.delete(type, name, { ...place, term });
+  } catch (error) {
+    if (!isApiError(error, 'NotFound')) throw error;
   }
 }
 

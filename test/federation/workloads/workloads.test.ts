@@ -113,7 +113,7 @@ test('a cluster gets a Deployment with its overrides applied and its dependencie
   t.deepEqual([await data('settings'), await data('taken')], [{ x: '1' }, { mine: 'yes' }]);
 });
 
-test('an object that is no longer propagated loses its ResourceBinding', async (t) => {
+test('an object that is no longer propagated loses its ResourceBinding, and bindings of other programs stay', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const bound = async (): Promise<unknown[]> =>
@@ -124,8 +124,14 @@ test('an object that is no longer propagated loses its ResourceBinding', async (
   await c.pass(10_000);
   t.deepEqual(await bound(), ['settings-configmap', 'web-deployment']);
 
+  const { metadata } = await a.run(a.admin.get(CONFIG_MAPS, 'settings', { namespace }));
+  const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'settings', uid: metadata?.uid }];
+  const spec = { resource: { apiVersion: 'v1', kind: 'ConfigMap', name: 'settings', namespace } };
+  await a.run(
+    a.admin.create(BINDINGS, { metadata: { name: 'foreign', namespace, ownerReferences }, spec } as KubeObject),
+  );
   const template = { spec: { containers: [{ name: 'main', image: 'one' }] } };
   await a.run(a.admin.patch(DEPLOYMENTS, 'web', merge({ spec: { template } }), { namespace }));
   await c.pass(10_000);
-  t.deepEqual(await bound(), ['web-deployment']);
+  t.deepEqual(await bound(), ['foreign', 'web-deployment']);
 });
