@@ -135,3 +135,34 @@ test('an object that is no longer propagated loses its ResourceBinding, and bind
   await c.pass(10_000);
   t.deepEqual(await bound(), ['foreign', 'web-deployment']);
 });
+
+test('a refused deletion of a stale ResourceBinding is reported, and retried until it succeeds', async (t) => {
+  const c = await clusters(t, ['a', 'b']);
+  const a = c.by['a']!;
+  const bound = async (): Promise<unknown[]> =>
+    (await a.run(a.admin.list(BINDINGS, { namespace }))).items.map(({ metadata }) => metadata?.name);
+  await a.run(a.admin.create(CONFIG_MAPS, { metadata: { name: 'settings', namespace } }));
+  await createPolicy(a, { clusterAffinity: { clusterNames: ['b'] } }, { propagateDeps: true });
+  await createWeb(a, 1, { envFrom: [{ configMapRef: { name: 'settings' } }] });
+  const admission = { group: 'admissionregistration.k8s.io', version: 'v1' };
+  const policyBindings = { ...admission, resource: 'validatingadmissionpolicybindings' };
+  const rule = { apiGroups: [BINDINGS.group], apiVersions: ['*'], operations: ['DELETE'], resources: ['*'] };
+  const policy = {
+    metadata: { name: 'keep' },
+    spec: { matchConstraints: { resourceRules: [rule] }, validations: [{ expression: 'false', message: 'it stays' }] },
+  };
+  const policyBinding = { metadata: { name: 'keep' }, spec: { policyName: 'keep', validationActions: ['Deny'] } };
+  await a.run(a.admin.create({ ...admission, resource: 'validatingadmissionpolicies' }, policy));
+  await a.run(a.admin.create(policyBindings, policyBinding));
+  await c.pass(10_000);
+
+  const template = { spec: { containers: [{ name: 'main', image: 'one' }] } };
+  await a.run(a.admin.patch(DEPLOYMENTS, 'web', merge({ spec: { template } }), { namespace }));
+  await c.pass(90_000);
+  t.deepEqual(await bound(), ['settings-configmap', 'web-deployment']);
+  t.regex(JSON.stringify(a.log.problems.list()), /it stays/);
+
+  await a.run(a.admin.delete(policyBindings, 'keep'));
+  await c.pass(10_000);
+  t.deepEqual(await bound(), ['web-deployment']);
+});
