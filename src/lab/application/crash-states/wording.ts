@@ -74,10 +74,8 @@ function formatPlaces(places: readonly FilePlace[]): string {
 }
 
 /** The attempts that poll for the application's start take numbers too, so the first write need not have the number 1. */
-function nameWrite(n: number, { acknowledged: [first = 1] }: CrashRecord): string {
-  if (first === 1) return `the write of ${n}`;
-  return n < first ? 'an attempt to write' : `write ${n - first + 1} ($N=${n})`;
-}
+const nameWrite = (n: number, { acknowledged: [first = 1] }: CrashRecord): string =>
+  first === 1 ? `the write of ${n}` : `write ${n - first + 1} ($N=${n})`;
 
 export function describeCut(
   { number, attempted, acknowledgedCount, isWriteInFlight }: Cut,
@@ -88,7 +86,9 @@ export function describeCut(
     number === cutCount
       ? 'the power cut at the end of the recording'
       : `the power cut at flush ${number} of ${cutCount - 1}`;
-  if (isWriteInFlight) return `${place}, during ${nameWrite(attempted, record)}`;
+  // An attempt that only polls for the start is in flight by chance, and says nothing about the moment.
+  const isPolling = attempted < (record.acknowledged[0] ?? 1);
+  if (isWriteInFlight && !isPolling) return `${place}, during ${nameWrite(attempted, record)}`;
   return `${place}, ${acknowledgedCount === 0 ? 'during the first start' : `after ${nameWrite(attempted, record)}`}`;
 }
 
