@@ -142,6 +142,12 @@ export class Steps {
     await this.until(`Node/~${letter}`, (one) => !one.spec?.taints?.some(({ key }) => key.endsWith('/not-ready')));
   }
 
+  /** Kubernetes looks at the nodes every 5 s, and writes no Event about the removal of one that it has never seen. */
+  async deleteNode(letter: string): Promise<void> {
+    await this.wait(6);
+    await this.delete(`Node/~${letter}`);
+  }
+
   silenceNode(letter: string): void {
     for (const { nodes } of this.#sides) nodes.silence(this.#fill(`~${letter}`));
   }

@@ -19,7 +19,11 @@ export const nodes: Stories = {
     nodes: THREE,
     async play(s) {
       const spec = { pod: { affinity: A_THEN_B, tolerations: impatient(25) } };
-      await s.create(deployment('web', spec), service('web'), statefulSet('db', spec), daemonSet('agent'));
+      // One after the other, since hashes are numbered in the order in which they appear.
+      for (const object of [deployment('web', spec), service('web'), statefulSet('db', spec), daemonSet('agent')]) {
+        await s.create(object);
+        await s.settle();
+      }
       await s.look('all is well');
       s.silenceNode('a');
       await s.until('Node/~a', isExpelling, 80);
@@ -67,7 +71,7 @@ export const nodes: Stories = {
       await s.create(statefulSet('db', spec), job('work', spec), service('db'));
       await s.settle();
       s.silenceNode('a');
-      await s.delete('Node/~a');
+      await s.deleteNode('a');
       await s.until(pods(on('a')), undefined, 100);
       await s.wait(22);
       await s.look('its Pods are collected');

@@ -263,7 +263,7 @@ export const services: Stories = {
       await s.create(service('web'), member('one', { nodeName: '~a' }), member('two', { nodeName: '~b' }));
       await s.settle();
       s.silenceNode('a');
-      await s.delete('Node/~a');
+      await s.deleteNode('a');
       await s.create(member('three', { nodeName: '~b' }));
       await s.look('its Pod is still there');
     },

@@ -309,7 +309,7 @@ export const statefulSets: Stories = {
     async play(s) {
       await s.create(daemonSet('agent', { pod: { cpu: '2' } }));
       await s.look('one is pending');
-      await s.delete('Node/~a');
+      await s.deleteNode('a');
       await s.look('its node is gone');
     },
   },
