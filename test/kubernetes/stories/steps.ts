@@ -102,6 +102,11 @@ export class Steps {
     );
   }
 
+  /** Makes the controller look again. Kubernetes' DaemonSets miss a NoSchedule taint that comes after their Pod's last change. */
+  async resync(target: Target): Promise<void> {
+    for (const again of ['now', null]) await this.patch(target, { metadata: { annotations: { again } } });
+  }
+
   scale(target: Target, replicas: number): Promise<void> {
     return this.patch(target, { spec: { replicas } }, 'scale');
   }

@@ -27,6 +27,7 @@ export const nodes: Stories = {
       await s.look('all is well');
       s.silenceNode('a');
       await s.until('Node/~a', isExpelling, 80);
+      await s.resync('DaemonSet/agent');
       await s.look('unreachable');
       await s.wait(28);
       await s.look('evicted');

@@ -365,6 +365,7 @@ export const statefulSets: Stories = {
       await s.settle();
       s.silenceNode('c');
       await s.until('Node/~c', (one) => one.spec?.taints?.length === 2, 80);
+      await s.resync(AGENT);
       await s.look('one node is silent');
       await s.setImage(AGENT, 'app:2');
       await s.look('updated', 'fewestReady');
