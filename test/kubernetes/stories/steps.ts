@@ -102,9 +102,16 @@ export class Steps {
     );
   }
 
-  /** Makes the controller look again. Kubernetes' DaemonSets miss a NoSchedule taint that comes after their Pod's last change. */
+  /**
+   * Makes Kubernetes' controller look again: its DaemonSets miss a NoSchedule taint that comes after their Pod's last change.
+   * Kontiki gets no such help, so the story still shows that it notices the taint.
+   */
   async resync(target: Target): Promise<void> {
-    for (const again of ['now', null]) await this.patch(target, { metadata: { annotations: { again } } });
+    const real = this.#real;
+    if (real === undefined) return;
+    for (const { kind, metadata } of this.#find(real, target))
+      for (const again of ['now', null])
+        await real.cluster.patch(pathOf(kind, metadata), { metadata: { annotations: { again } } });
   }
 
   scale(target: Target, replicas: number): Promise<void> {
