@@ -1,7 +1,7 @@
 /** Tests the child processes through which a node reaches folders of backups. Opening a FIFO hangs like a dead share. */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -50,6 +50,16 @@ test('files go through the child unchanged, with the faults of a disk, and the r
   await t.throwsAsync(folders.open(folder).open('absent'), { code: 'DISK_NOT_FOUND' });
   t.deepEqual(await folders.open(folder).measure?.(['absent', 'a/b.pack']), [undefined, bytes.length]);
   t.deepEqual(await folders.inspect(folder, folder), { isOnDataDisk: true });
+});
+
+test('puts at the same time each store their own bytes, also an empty one and those beside one that fails', async (t) => {
+  const { folder, target } = scene(t);
+  writeFileSync(join(folder, 'taken'), '');
+  const contents = [3 * 1024 ** 2, 0, 1, 70_000, 0].map((length) => randomBytes(length + 2).subarray(1, -1));
+  const failed = t.throwsAsync(target.put('taken/file', randomBytes(1024 ** 2)));
+  await Promise.all(contents.map((bytes, at) => target.put(`${at}`, bytes)));
+  await failed;
+  for (const [at, bytes] of contents.entries()) t.true(bytes.equals(readFileSync(join(folder, `${at}`))), `file ${at}`);
 });
 
 test('calls that hang take no thread of this process, are a problem that names the folder, and fail at their deadline', async (t) => {

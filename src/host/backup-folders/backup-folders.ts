@@ -22,10 +22,9 @@ import { PendingCalls } from '#src/base/pending-calls.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { DiskFile } from '#src/base/ports/disk.ts';
 import type { ProblemKind, Problems } from '#src/base/ports/problems.ts';
-import { createByteFrameParser } from '#src/drivers/byte-frames.ts';
 import { LOW_MEMORY_V8_FLAGS } from '#src/drivers/companions.ts';
 import { readMountinfo } from '#src/drivers/docker/hidden-mounts.ts';
-import { FOLDER_DATA_FD } from './folder-data.ts';
+import { FOLDER_DATA_FD, type SendFolderData, serveFolderData } from './folder-data.ts';
 import { mountIdsOf } from './folder-mount.ts';
 import type { FolderAnswer, FolderCall, FolderMessage, FolderMethods } from './folder-process.ts';
 
@@ -99,7 +98,7 @@ export class BackupFolders {
     const call: Call = (method, ...args) => Promise.try(() => this.#process(folder).call(method, args));
     return {
       open: async (path, options = {}) => await this.#process(folder).openFile(path, options),
-      put: (name, bytes) => call('put', name, bytes),
+      put: async (name, bytes) => await this.#process(folder).call('put', [name], bytes),
       exists: (path) => call('exists', path),
       list: (directory) => call('list', directory),
       measure: (paths) => call('measure', paths),
@@ -177,6 +176,8 @@ class FolderProcess {
   #path: string;
   readonly #options: FolderProcessOptions;
   readonly #child: ChildProcess;
+  readonly #data: Socket | undefined;
+  readonly #sendData: SendFolderData | undefined;
   readonly #calls = new PendingCalls();
   readonly #waiting = new Map<number, WaitingCall>();
   #openFiles = 0;
@@ -196,7 +197,8 @@ class FolderProcess {
     });
     this.#child.on('message', (message: FolderMessage) => this.#receive(message));
     const data = this.#child.stdio?.[FOLDER_DATA_FD] as Socket | undefined;
-    if (data !== undefined) this.#receiveData(data);
+    this.#data = data;
+    this.#sendData = data && serveFolderData(data, (id, result) => this.#settle({ id, result }));
     onChildProcessExit(this.#child, OUTPUT_CHARS_MAX, ({ message, status }) => {
       this.#end(`the process for the folder ${folder} has ended: ${message || status}`);
       exited();
@@ -219,9 +221,11 @@ class FolderProcess {
     return this.#waiting.values().reduce((most, { sinceMs }) => Math.max(most, nowMs - sinceMs), 0);
   }
 
+  /** `bytes` are what a put writes. They are not copied, so the caller must leave them alone until the call has ended. */
   async call<M extends keyof FolderMethods>(
     method: M,
     args: Parameters<FolderMethods[M]>,
+    bytes?: Uint8Array,
   ): Promise<Awaited<ReturnType<FolderMethods[M]>>> {
     const { clock, limitsMs } = this.#options;
     if (this.endedWhy !== undefined) throw silentFault(this.endedWhy);
@@ -229,6 +233,7 @@ class FolderProcess {
       const limitMs = TRANSFERS.has(method) ? limitsMs.transfer : limitsMs.lookup;
       // A failure to send means that the child has ended, which its exit reports.
       this.#child.send({ id, method, folder: this.folder, args } satisfies FolderCall, () => undefined);
+      if (bytes !== undefined) this.#sendData?.(id, bytes);
       this.#waiting.set(id, { sinceMs: clock.monotonicMs(), limitMs, mounts: this.#options.mounts() });
     });
     return result as Awaited<ReturnType<FolderMethods[M]>>;
@@ -281,15 +286,6 @@ class FolderProcess {
     } else this.#settle(message);
   }
 
-  #receiveData(pipe: Socket): void {
-    const parse = createByteFrameParser(pipe);
-    pipe.on('data', (chunk: Buffer) => {
-      for (const { tag, bytes } of parse(chunk)) this.#settle({ id: tag, result: new Uint8Array(bytes.buffer) });
-    });
-    // The child has ended, which its exit reports.
-    pipe.on('error', () => undefined);
-  }
-
   #settle(answer: FolderAnswer): void {
     this.#usedMs = this.#options.clock.monotonicMs();
     this.#waiting.delete(answer.id);
@@ -302,6 +298,8 @@ class FolderProcess {
     if (this.endedWhy !== undefined) return;
     this.endedWhy = why;
     this.#child.kill('SIGKILL');
+    // The callers may free their bytes once their calls have failed, so no write may still point at them.
+    this.#data?.destroy();
     this.#waiting.clear();
     this.#calls.rejectAll(silentFault(why));
   }

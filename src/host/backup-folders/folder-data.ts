@@ -1,20 +1,25 @@
 /**
- * The pipe on which a folder's process answers reads, each with a frame that has the call's id. Node's own channel would
- * leave two dead copies of all data in the node, which nearly doubles its work in a restore.
+ * The pipe between a node and a folder's process for the bytes of puts and reads, each in a frame that has the call's id.
+ * Node's own channel would leave two dead copies of all data on each side, which nearly doubles the node's work.
  */
-import { Socket } from 'node:net';
-import { freeBuffer } from '#src/base/free-buffer.ts';
-import { byteFrameHead } from '#src/drivers/byte-frames.ts';
+import type { Socket } from 'node:net';
+import { byteFrameHead, createByteFrameParser } from '#src/drivers/byte-frames.ts';
 
 export const FOLDER_DATA_FD = 4;
 
-/** Runs in the child. The returned function frees the bytes once they are sent. */
-export function openFolderDataPipe(): (id: number, bytes: Uint8Array) => void {
-  const pipe = new Socket({ fd: FOLDER_DATA_FD, readable: false });
-  // The parent has gone, and `disconnect` follows.
+/** Sends the bytes of a call. They must stay as they are until `sent`, or until the other side has answered. */
+export type SendFolderData = (id: number, bytes: Uint8Array, sent?: () => void) => void;
+
+/** Serves one end of the pipe. `received` owns the bytes that it gets. */
+export function serveFolderData(pipe: Socket, received: (id: number, bytes: Uint8Array) => void): SendFolderData {
+  const parse = createByteFrameParser(pipe);
+  pipe.on('data', (chunk: Buffer) => {
+    for (const { tag, bytes } of parse(chunk)) received(tag, new Uint8Array(bytes.buffer));
+  });
+  // The other side has gone, which its exit or `disconnect` reports.
   pipe.on('error', () => undefined);
-  return (id, bytes) => {
+  return (id, bytes, sent) => {
     pipe.write(byteFrameHead(id, bytes.length));
-    pipe.write(bytes, () => freeBuffer(bytes));
+    pipe.write(bytes, sent);
   };
 }

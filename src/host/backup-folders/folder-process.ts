@@ -1,14 +1,16 @@
 /** The child process that makes a node's calls to one folder of backups (backup-folders.ts). It may hang at any time. */
 import { stat } from 'node:fs/promises';
+import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { putBackupFile } from '#src/backups/places/directory-target.ts';
 import { PLACE_CALLS_AT_ONCE } from '#src/backups/places/target.ts';
 import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { freeBuffer } from '#src/base/free-buffer.ts';
 import { mapAhead } from '#src/base/map-ahead.ts';
 import type { DiskFile } from '#src/base/ports/disk.ts';
 import { localPathOfEngineHostFile } from '#src/drivers/system/node-container.ts';
 import { createBackupDiskInspector, openBackupDirectory } from '../backup-disk.ts';
-import { openFolderDataPipe } from './folder-data.ts';
+import { FOLDER_DATA_FD, serveFolderData } from './folder-data.ts';
 import { followLinks } from './folder-mount.ts';
 import { watchListing } from './listing-progress.ts';
 
@@ -38,23 +40,39 @@ interface OpenFiles {
   lastNumber: number;
 }
 
+/** What a method may ask of its own call. */
+interface CallContext {
+  advanced: () => void;
+  /** Waits for the bytes that the parent sends beside the call. */
+  takeBytes: () => Promise<Uint8Array>;
+}
+
 const send = (message: FolderMessage): void => void process.send?.(message, () => undefined);
 
 /** Answers the parent's calls until it goes away. */
 export function serveBackupFolder(): void {
   const files: OpenFiles = { byNumber: new Map(), lastNumber: 0 };
+  // A call and its bytes come on different channels, so either may be first.
+  const arrivals = new Map<number, PromiseWithResolvers<Uint8Array>>();
+  const arrivalOf = (id: number) => arrivals.get(id) ?? arrivals.set(id, Promise.withResolvers()).get(id)!;
+  const sendData = serveFolderData(new Socket({ fd: FOLDER_DATA_FD }), (id, bytes) => arrivalOf(id).resolve(bytes));
   const answer = async ({ id, folder, method, args }: FolderCall): Promise<FolderAnswer> => {
     try {
-      const methods = methodsOf(folder, files, () => send({ advanced: id }));
+      const methods = methodsOf(folder, files, {
+        advanced: () => send({ advanced: id }),
+        takeBytes: () => arrivalOf(id).promise.finally(() => arrivals.delete(id)),
+      });
       return { id, result: await (methods[method] as (...all: unknown[]) => Promise<unknown>)(...args) };
     } catch (error) {
       const { code, retry } = isFault(error) ? error : ({ code: 'BACKUP_FOLDER', retry: 'later' } as const);
       return { id, fault: { code, retry, message: errorMessageOf(error) } };
     }
   };
-  const sendData = openFolderDataPipe();
-  const reply = (given: FolderAnswer): void =>
-    given.result instanceof Uint8Array ? sendData(given.id, given.result) : send(given);
+  const reply = (given: FolderAnswer): void => {
+    const { id, result } = given;
+    if (result instanceof Uint8Array) sendData(id, result, () => freeBuffer(result));
+    else send(given);
+  };
   process.on('message', (call: FolderCall) => void answer(call).then(reply));
   process.once('message', ({ folder }: FolderCall) => void reportLinks(folder));
   // An orderly exit would wait for the threads that hang.
@@ -89,7 +107,7 @@ async function measureFiles(root: string, paths: string[], advanced: () => void)
   return sizes;
 }
 
-function methodsOf(folder: string, files: OpenFiles, advanced: () => void) {
+function methodsOf(folder: string, files: OpenFiles, { advanced, takeBytes }: CallContext) {
   // Each call opens the folder anew, since a share may be mounted or unmounted at any time.
   const disk = () => openBackupDirectory(folder);
   const root = (): string => localPathOfEngineHostFile(folder);
@@ -100,7 +118,11 @@ function methodsOf(folder: string, files: OpenFiles, advanced: () => void) {
   };
   return {
     inspect: (data: string) => createBackupDiskInspector(data)(folder),
-    put: (name: string, bytes: Uint8Array) => putBackupFile(disk(), { folder, name }, bytes),
+    async put(name: string): Promise<void> {
+      const bytes = await takeBytes();
+      await putBackupFile(disk(), { folder, name }, bytes);
+      freeBuffer(bytes);
+    },
     exists: (path: string) => disk().exists(path),
     list: (directory: string) => watchListing(join(root(), directory), disk().list(directory), advanced),
     measure: (paths: string[]) => measureFiles(root(), paths, advanced),
