@@ -37,6 +37,7 @@ const HEADLINES: Record<string, { run: string; row: string; column: string }> = 
   creates: { run: 'requests', row: 'creates a second, 100 clients', column: 'Times as good as Kubernetes' },
   start: { run: 'start', row: 'until the API answers, s', column: 'Times as good as Kubernetes' },
   writer: { run: 'store', row: 'writes a second, 1 client', column: 'Times as good as etcd' },
+  database: { run: 'volumes-database', row: 'pgbench, clients: 4, transactions a second', column: 'Times as good' },
   power: { ...INCIDENTS, row: 'the machine loses power' },
   lossy: { ...INCIDENTS, row: 'it loses 20 % of its packets' },
 };
