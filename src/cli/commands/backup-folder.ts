@@ -5,7 +5,7 @@ import { UsageError } from '../usage.ts';
 
 export function backupFolderCommand(): number {
   if (process.send === undefined) throw new UsageError('nodes start this command themselves, for backups to a folder');
-  // It has the node's thresholds, but does nothing except stream data, and ends when it is idle.
+  // With the malloc thresholds that this process inherits, each pack would get new pages. It ends when it is idle.
   keepFreedMemory();
   serveBackupFolder();
   return 0;
