@@ -96,10 +96,11 @@ function isLostBeforeLeaseEnds(
   config: ControllerContext['config'],
 ): boolean {
   const loss = machineLossOf(node);
+  const isCutOff = loss === 'MachineSilent' || loss === 'LargePacketsLost';
   // A node with replicated volumes has a short Lease. It lengthens that before it stops its processes on purpose.
-  if (leaseGraceMs < config.nodeMonitorGraceMs) return loss === 'MachineSilent' || loss === 'NoAnswer';
+  if (leaseGraceMs < config.nodeMonitorGraceMs) return isCutOff || loss === 'NoAnswer';
   // A node that joined with a longer time keeps it.
-  return loss === 'MachineSilent' && leaseGraceMs === config.nodeMonitorGraceMs && replacesStatelessAtOnce(config);
+  return isCutOff && leaseGraceMs === config.nodeMonitorGraceMs && replacesStatelessAtOnce(config);
 }
 
 /** Defines the controller without its measurement of time, which `health` provides. The search has a model of that. */

@@ -7,6 +7,7 @@ import type { Node } from './objects/node.ts';
 /** The reasons for which a machine is lost, with their messages. Only the first shows that nothing reaches its Pods. */
 export const MACHINE_LOSSES = {
   MachineSilent: 'the machine does not answer: it is off, or cut off from the others',
+  LargePacketsLost: 'its network link carries small packets and drops large ones, so it is cut off from the others',
   NoAnswer: 'neither this node nor its volume process answers',
   NodeSilent: "the node's process has not answered for its grace period",
 } as const;

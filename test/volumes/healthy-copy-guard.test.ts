@@ -11,7 +11,7 @@ function recordWith(...whole: string[]): VolumeRecord {
 }
 
 /** The writer on `a` asks every 2 s to keep only one copy. Returns when it may. */
-function allowedAtMs({ bad = 'a', lost = '', kept = 'a', judgedMs = Infinity }): number | undefined {
+async function allowedAtMs({ bad = 'a', lost = '', kept = 'a', judgedMs = Infinity, carriesLarge = true }) {
   let nowMs = 0;
   const clock = { monotonicMs: () => nowMs };
   const guard = createHealthyCopyGuard({
@@ -19,10 +19,11 @@ function allowedAtMs({ bad = 'a', lost = '', kept = 'a', judgedMs = Infinity }):
     isSuspect: (node) => node === bad,
     verdictAgeMs: (node) => (node === bad && nowMs >= judgedMs ? nowMs - judgedMs : undefined),
     isLost: (node) => node === lost,
+    carriesLargePackets: () => Promise.resolve(carriesLarge),
   });
   for (; nowMs < 600_000; nowMs += 2000)
     try {
-      guard(recordWith('a', 'b'), recordWith(kept));
+      await guard(recordWith('a', 'b'), recordWith(kept));
       return nowMs;
     } catch {
       // The writer asks again.
@@ -30,14 +31,15 @@ function allowedAtMs({ bad = 'a', lost = '', kept = 'a', judgedMs = Infinity }):
   return undefined;
 }
 
-test('a writer with a bad link may exclude its healthy copy only after a minute', (t) => {
-  t.is(allowedAtMs({}), 60_000);
+test('a writer with a bad link may exclude its healthy copy only after a minute', async (t) => {
+  t.is(await allowedAtMs({}), 60_000);
+  t.is(await allowedAtMs({ bad: '', carriesLarge: false }), 60_000, 'a link that drops large packets is bad');
 });
 
-test('a writer whose Pod is still there 15 s after the verdict goes on without its healthy copy', (t) => {
-  t.is(allowedAtMs({ judgedMs: 11_000 }), 26_000);
+test('a writer whose Pod is still there 15 s after the verdict goes on without its healthy copy', async (t) => {
+  t.is(await allowedAtMs({ judgedMs: 11_000 }), 26_000);
 });
 
-test('a copy on a sick or lost machine is excluded at once', (t) => {
-  t.deepEqual([{ bad: 'b' }, { lost: 'b' }, { kept: 'b' }].map(allowedAtMs), [0, 0, 0]);
+test('a copy on a sick or lost machine is excluded at once', async (t) => {
+  t.deepEqual(await Promise.all([{ bad: 'b' }, { lost: 'b' }, { kept: 'b' }].map(allowedAtMs)), [0, 0, 0]);
 });

@@ -1,7 +1,8 @@
 /** The port with which the kubelet probes a server in a Pod. Real: drivers/probes; simulated: sim/runtime.ts. */
 
 export type ProbeTarget =
-  | { type: 'tcp'; host: string; port: number }
+  /** With `bytes`, the probe sends that many zeros and waits for the server's reaction, as which a hang-up counts too. */
+  | { type: 'tcp'; host: string; port: number; bytes?: number }
   | {
       type: 'http';
       host: string;

@@ -9,11 +9,11 @@ import { probeHttp } from './http.ts';
 export const createProber = (): Prober => ({ probe });
 
 function probe(target: ProbeTarget, timeoutMs: number): Promise<ProbeResponse> {
-  if (target.type === 'tcp') return probeTcp(target.host, target.port, timeoutMs);
+  if (target.type === 'tcp') return probeTcp(target, timeoutMs);
   return target.type === 'grpc' ? probeGrpc(target, timeoutMs) : probeHttp(target, timeoutMs);
 }
 
-function probeTcp(host: string, port: number, timeoutMs: number): Promise<Record<string, never>> {
+function probeTcp({ host, port, bytes }: ProbeTarget & { type: 'tcp' }, timeoutMs: number): Promise<ProbeResponse> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port });
     const fail = (why: string, cause?: Error): void => {
@@ -22,13 +22,22 @@ function probeTcp(host: string, port: number, timeoutMs: number): Promise<Record
       reject(new Fault('RUNTIME_PROBE', `dial tcp ${host}:${port}: ${why}`, 'later', cause));
     };
     const stopWaiting = setPauseTolerantTimeout(timeoutMs, () => fail('i/o timeout'));
-    socket.once('connect', () => {
+    const succeed = (): void => {
       stopWaiting();
       socket.destroy();
       resolve({});
+    };
+    const onError = (error: NodeJS.ErrnoException): void =>
+      fail(error.code === 'ECONNREFUSED' ? 'connect: connection refused' : error.message, error);
+    socket.once('error', onError).once('connect', () => {
+      if (bytes === undefined) succeed();
+      else
+        socket
+          .off('error', onError)
+          .on('error', succeed)
+          .on('data', succeed)
+          .on('end', succeed)
+          .write(Buffer.alloc(bytes));
     });
-    socket.once('error', (error: NodeJS.ErrnoException) =>
-      fail(error.code === 'ECONNREFUSED' ? 'connect: connection refused' : error.message, error),
-    );
   });
 }

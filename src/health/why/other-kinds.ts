@@ -5,7 +5,9 @@ import {
   MACHINE_DEGRADATIONS,
   type MachineDegradation,
   MACHINE_DEGRADED_CONDITION,
+  MACHINE_LOSSES,
   machineDegradationOf,
+  machineLossOf,
 } from '#src/api/machine-conditions.ts';
 import { NEUTRAL_CONDITIONS } from '#src/base/state-texts.ts';
 import { deviceClaimsOf } from '#src/api/device-claims.ts';
@@ -366,16 +368,32 @@ async function explainNode(
     ? words`its container engine does not answer, so it cannot run Pods`
     : words`it cannot run Pods`;
   const plain = isSilent ? words`it does not answer: the machine is off, or cut off from the others` : unable;
-  const cause = ready?.message ? foreignText(ready.message, plain) : words`the kubelet has not reported yet`;
+  const known = isSilent ? explainAnsweringMachine(node) : undefined;
+  const cause =
+    known?.cause ?? (ready?.message ? foreignText(ready.message, plain) : words`the kubelet has not reported yet`);
   return {
     state: isSilent ? 'unreachable' : 'not ready',
     waitsFor: `${(said && inWords(said)) ?? 'its kubelet'}${ready?.message ? `: ${ready.message}` : ''}`,
-    remedy: isSilent ? start : isEngineDown ? `start or restart Docker or containerd on ${name}` : undefined,
+    remedy: isSilent
+      ? (known?.remedy ?? start)
+      : isEngineDown
+        ? `start or restart Docker or containerd on ${name}`
+        : undefined,
     problem: failure(isSilent ? 'Silent' : 'NotReady', cause, {
       sinceMs: timeOrCreationMs(ready?.lastTransitionTime, node),
       ...(isCordoned && { isPlanned: true }),
     }),
   };
+}
+
+/** Explains the silence of a node whose machine is known to run. */
+function explainAnsweringMachine(node: Node): { cause: ReturnType<typeof ownText>; remedy?: string } | undefined {
+  const loss = machineLossOf(node);
+  if (loss === 'NoAnswer')
+    return { cause: words`its node and its volume process have ended, as they do when their disk fails` };
+  if (loss !== 'LargePacketsLost') return undefined;
+  const remedy = `give the switch port of ${node.metadata.name} the MTU of its network card, or lower that; \`kontiki doctor\` there measures it`;
+  return { cause: ownText(MACHINE_LOSSES[loss]), remedy };
 }
 
 function remedyForDegraded(name: string, sickness: MachineDegradation, peer: string | undefined): string {

@@ -34,6 +34,7 @@ import type { NetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
 import type { ServiceProxy } from '#src/network/proxy.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { VolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
+import { PACKET_PADDING } from '#src/cluster/large-packets.ts';
 import { VOLUME_REQUEST_RPC } from '#src/volumes/records/messages.ts';
 import type { AgentReport, ServerAddressList } from '../membership/agent-report.ts';
 import { removeJoinRecord } from '../membership/bootstrap.ts';
@@ -345,8 +346,11 @@ function partsOf(
     peers,
     cluster: {
       mark: () => servers.volumesMark(),
-      ask: async (question) =>
-        await wire.request(servers.current() ?? '', VOLUME_REQUEST_RPC, question, { timeoutMs: VOLUMES_MS }),
+      async ask(question) {
+        // Behind a link that drops large packets, a writer must not get to exclude its healthy replica.
+        const request = 'change' in question ? { ...question, padding: PACKET_PADDING } : question;
+        return await wire.request(servers.current() ?? '', VOLUME_REQUEST_RPC, request, { timeoutMs: VOLUMES_MS });
+      },
     },
   });
   return { network, dns, kubelet, memory, ingress, telemetry, proxy, volumes, health };

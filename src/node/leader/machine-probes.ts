@@ -1,9 +1,12 @@
 /** Probes the machines of silent nodes, to tell a machine that is gone from a process that restarts or is busy. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { isProbeRefused, type Prober } from '#src/base/ports/prober.ts';
+import { FULL_PACKET_BYTES } from '#src/cluster/large-packets.ts';
 import type { MachineEvidence, ObservationRun } from './machine-verdict.ts';
 
 const CONNECT_MS = 500;
+/** Enough for a TLS server to see that they are no handshake, and to hang up. */
+const SMALL_PACKET_BYTES = 16;
 const PROBES_PER_ROUND_MAX = 16;
 /** The pause between the probes of an unresponsive node whose machine answers, which may last for days. */
 const REST_MS = 10_000;
@@ -30,7 +33,7 @@ export interface MachineProbeOptions {
   confirmSilent: (nodes: readonly string[]) => Promise<string[]>;
 }
 
-type ProbeRuns = Pick<MachineEvidence, 'unanswered' | 'unserved'>;
+type ProbeRuns = Pick<MachineEvidence, 'unanswered' | 'unserved' | 'largeDropped'>;
 type SilentPeer = MachinePeer & Pick<MachineEvidence, 'isUnresponsive'>;
 
 interface Suspect {
@@ -93,11 +96,13 @@ export class MachineProbes {
       const volumeAddress = writers().get(name) ?? this.#suspects.get(name)?.volumeAddress;
       const address = volumeAddress ?? this.provenAddressOf(peer);
       const outcome = address !== undefined && unheard.includes(name) ? await this.#connect(address) : undefined;
+      const dropsLarge = outcome === 'accepted' && (await this.#dropsLargePackets(address!));
       const before = this.runsOf(name);
       const isUnserved = volumeAddress !== undefined && (outcome === 'refused' || outcome === 'unanswered');
       const runs = {
         unanswered: outcome === 'unanswered' ? extended(before.unanswered) : undefined,
         unserved: isUnserved ? extended(before.unserved) : undefined,
+        largeDropped: dropsLarge ? extended(before.largeDropped) : undefined,
       };
       const dueMs = nowMs + (isUnresponsive && outcome !== 'unanswered' ? REST_MS : 0);
       this.#suspects.set(name, { volumeAddress, runs, dueMs });
@@ -110,21 +115,33 @@ export class MachineProbes {
     return !isAgent || this.#agentAnswers.get(address ?? '') === true ? address : undefined;
   }
 
-  #connect(address: string): ReturnType<typeof knockAt> {
-    return knockAt(this.#options.prober, address, CONNECT_MS);
+  /** The small packet is the control: a process that hangs or waits for a processor reacts to neither. */
+  async #dropsLargePackets(address: string): Promise<boolean> {
+    const [small, large] = await Promise.all(
+      [SMALL_PACKET_BYTES, FULL_PACKET_BYTES].map((bytes) => this.#connect(address, bytes)),
+    );
+    return small === 'accepted' && large === 'unanswered';
+  }
+
+  #connect(address: string, bytes?: number): ReturnType<typeof knockAt> {
+    return knockAt(this.#options.prober, address, CONNECT_MS, bytes);
   }
 }
 
-/** Returns what a machine's kernel does with a connection attempt, or undefined for an address that cannot be tried. */
+/**
+ * Returns what a machine's kernel does with a connection attempt, or undefined for an address that cannot be tried. With `bytes`,
+ * the attempt is accepted only once the server has reacted to that many.
+ */
 export async function knockAt(
   prober: Prober,
   address: string,
   timeoutMs: number,
+  bytes?: number,
 ): Promise<'accepted' | 'refused' | 'unanswered' | undefined> {
   const { hostname = '', port = '' } = URL.parse(`tcp://${address}`) ?? {};
   if (port === '') return undefined;
   const target = { type: 'tcp', host: hostname.replace(/^\[|\]$/g, ''), port: Number(port) } as const;
-  return await prober.probe(target, timeoutMs).then(
+  return await prober.probe(bytes === undefined ? target : { ...target, bytes }, timeoutMs).then(
     () => 'accepted' as const,
     (error: unknown) => (isProbeRefused(error) ? 'refused' : 'unanswered'),
   );

@@ -37,6 +37,8 @@ export interface MachineEvidence {
   unanswered?: ObservationRun | undefined;
   /** The same for the probes that its volume process has not accepted, if it wrote a volume. */
   unserved?: ObservationRun | undefined;
+  /** The same for the probes in which it has reacted to a small packet, and not to a large one. */
+  largeDropped?: ObservationRun | undefined;
   slowDisk?: SlowDiskRun | undefined;
   /** Whether its volume process reports a disk that has stopped answering, which gives no sync times. */
   isDiskHung?: boolean;
@@ -151,12 +153,13 @@ function lossOf(
   machine: MachineEvidence,
   { nowMs, nodeGraceMs, judgesEarly = true }: VerdictContext,
 ): MachineLoss | undefined {
-  const { before, isHeard, isUnresponsive, unanswered, unserved } = machine;
+  const { before, isHeard, isUnresponsive, unanswered, unserved, largeDropped } = machine;
   const hasLasted = (run: ObservationRun | undefined): boolean =>
     run !== undefined && run.count >= FAILED_PROBES_MIN && nowMs - run.sinceMs >= lostMachineGraceMs(nodeGraceMs);
   if (isHeard) return undefined;
   if (!judgesEarly) return isUnresponsive ? 'NodeSilent' : undefined;
   if (hasLasted(unanswered)) return 'MachineSilent';
+  if (hasLasted(largeDropped)) return 'LargePacketsLost';
   // The verdict stands until the node returns, also under a new leader that has seen nothing yet.
   if (isUnresponsive && before.state === 'lost') return before.reason;
   if (hasLasted(unserved)) return 'NoAnswer';

@@ -35,6 +35,7 @@ import {
   nodesYetToReportVolume,
   type NodeStorageReports,
 } from '#src/volumes/records/reports.ts';
+import { reachesVoterWithLargePackets } from '#src/cluster/large-packets.ts';
 import { createHealthyCopyGuard } from '#src/volumes/records/healthy-copy-guard.ts';
 import { SlowDiskObserver, type SlowDiskRun } from '#src/volumes/records/slow-disks.ts';
 import { createVolumeContentClient, type VolumeContentClient } from '#src/volumes/records/volume-content.ts';
@@ -149,6 +150,7 @@ export class ServerVolumes {
         verdictAgeMs: (node) =>
           badLinkSinceMs.has(node) ? clock.monotonicMs() - badLinkSinceMs.get(node)! : undefined,
         isLost: (node) => machineLossOf(objects.nodes.get(undefined, node)) !== undefined,
+        carriesLargePackets: () => reachesVoterWithLargePackets(replica.members, context.wire),
       }),
       isClaimed: (id) => objects.boundVolumeOf(id) !== undefined,
       isAttached: (id, node) => objects.attachedNodesOf(id).includes(node),

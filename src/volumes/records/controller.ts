@@ -71,8 +71,8 @@ export function createVolumesController(options: {
   isDegraded?: (node: string) => boolean;
   hasBadLink?: (node: string) => boolean;
   brokenPathPeerOf?: (node: string) => string | undefined;
-  /** Throws to refuse a change that a volume process asks for. */
-  guard?: (before: VolumeRecord, to: VolumeRecord) => void;
+  /** Rejects to refuse a change that a volume process asks for. */
+  guard?: (before: VolumeRecord, to: VolumeRecord) => Promise<void>;
   /** Returns true if the volume is attached to this node. */
   isAttached: (id: string, node: string) => boolean;
   /** Returns true if a claim is bound to the volume. */
@@ -122,7 +122,7 @@ export function createVolumesController(options: {
     const cached = records.localRecord(id);
     const before =
       cached?.revision === revision ? cached : (await records.confirmed()).records.find((one) => one.id === id);
-    if (before?.revision === revision) options.guard?.(before, to);
+    if (before?.revision === revision) await options.guard?.(before, to);
     // The store rejects a change that is based on another revision.
     if (before?.revision !== revision || to.bytes <= before.bytes) return await records.change(asked);
     const reports = await rooms(before.copies.map(({ node }) => node));

@@ -19,20 +19,23 @@ export function createHealthyCopyGuard(options: {
   /** Returns for how long the node has been degraded for its link; undefined if it is not. */
   verdictAgeMs: (node: string) => number | undefined;
   isLost: (node: string) => boolean;
-}): (before: VolumeRecord, to: VolumeRecord) => void {
-  const { clock, isSuspect, verdictAgeMs, isLost } = options;
+  /** Tests this server's link. The change itself is small, and would pass one that drops all of the volume's writes. */
+  carriesLargePackets: () => Promise<boolean>;
+}): (before: VolumeRecord, to: VolumeRecord) => Promise<void> {
+  const { clock, isSuspect, verdictAgeMs, isLost, carriesLargePackets } = options;
   const mayLosePods = (node: string): boolean => {
     const ageMs = verdictAgeMs(node);
     return ageMs === undefined ? isSuspect(node) : ageMs < MOVED_WITHIN_MS;
   };
   const refusals = new Map<string, { firstMs: number; lastMs: number }>();
-  return (before, to) => {
+  return async (before, to) => {
     const nowMs = clock.monotonicMs();
     for (const [id, { lastMs }] of refusals) if (nowMs - lastMs > BREAK_MS) refusals.delete(id);
     const { id, writer } = before;
     const hasHealthyCopy = ({ copies }: VolumeRecord): boolean =>
       copies.some(({ node, state }) => node !== writer && state === 'whole' && !isLost(node));
-    if (writer === undefined || !mayLosePods(writer) || !hasHealthyCopy(before) || hasHealthyCopy(to)) return;
+    if (writer === undefined || !hasHealthyCopy(before) || hasHealthyCopy(to)) return;
+    if (!mayLosePods(writer) && (await carriesLargePackets())) return;
     const firstMs = refusals.get(id)?.firstMs ?? nowMs;
     refusals.set(id, { firstMs, lastMs: nowMs });
     if (nowMs - firstMs < REFUSE_MS_MAX)

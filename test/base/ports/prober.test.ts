@@ -3,7 +3,8 @@
  * respond fails.
  */
 import { createServer, type RequestListener } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer } from 'node:net';
+import { createServer as createTlsServer } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { createProber } from '#src/drivers/probes/probes.ts';
 import type { ProbeResponse, ProbeTarget } from '#src/base/ports/prober.ts';
@@ -23,6 +24,17 @@ for (const type of ['tcp', 'http'] as const)
     standStill(3 * LIMIT_MS);
     await t.notThrowsAsync(probed);
   });
+
+test('a TCP probe with bytes waits for the reaction of a TLS server, which a process that hangs does not give', async (t) => {
+  const outcomes = [createTlsServer(), createTcpServer((socket) => socket.resume())].map(async (server) => {
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    t.teardown(() => server.close());
+    const at = { type: 'tcp', host: '127.0.0.1', port: (server.address() as AddressInfo).port } as const;
+    const probes = [16, 10_000].map((bytes) => createProber().probe({ ...at, bytes }, 5 * LIMIT_MS));
+    return (await Promise.allSettled(probes)).map(({ status }) => status).join();
+  });
+  t.deepEqual(await Promise.all(outcomes), ['fulfilled,fulfilled', 'rejected,rejected']);
+});
 
 test('an HTTP probe fails with a timeout if the server never responds', async (t) => {
   const server = createServer(() => undefined);

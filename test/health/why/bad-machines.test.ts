@@ -165,6 +165,13 @@ test('a machine without a Pod network points to its firewall', async (t) => {
   t.regex(issue!.remedy!, /^check the firewall of n3/);
 });
 
+test('a silent node whose machine answers is not said to be off', async (t) => {
+  const [narrow] = await survey({ nodes: [node('n3', 'Unknown', readCondition('large-packets-lost'))] });
+  t.regex(`${narrow?.reason}; ${narrow?.remedy}`, /drops large ones.*; give the switch port of n3 the MTU/);
+  const [ended] = await survey({ nodes: [node('n3', 'Unknown', readCondition('machine-lost'))] });
+  t.regex(ended!.reason, /have ended, as they do when their disk fails/);
+});
+
 test('the message about a node without its engine names the engine, also without foreign text', async (t) => {
   const down = node('n3', 'False');
   down.status!.conditions![0]!.message = 'container runtime is down: secret';

@@ -5,6 +5,7 @@ import { NODE_PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
+import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { BrokenPathObserver } from '#src/node/leader/broken-path.ts';
 import { LinkMeter } from '#src/node/leader/link-meter.ts';
 import { createMachineMonitor } from '#src/node/leader/machine-monitor.ts';
@@ -33,6 +34,10 @@ async function annotateProblems(plane: Awaited<ReturnType<typeof controlPlane>>,
   await plane.run(plane.admin.patch(NODES, node, { type: 'merge', body }));
 }
 
+const ANSWERED_BYTES_MAX: Record<string, number> = { open: Infinity, narrow: 1200, hung: 0 };
+const isAnswered = (port: string, target: ProbeTarget): boolean =>
+  target.type === 'tcp' && (target.bytes ?? 0) <= (ANSWERED_BYTES_MAX[port] ?? -1);
+
 /** The node `db` writes a volume. The leader notices silence after 2 s, so the times below count from then. */
 async function scene(first: Partial<typeof FACTS> = {}) {
   const plane = await controlPlane();
@@ -55,9 +60,9 @@ async function scene(first: Partial<typeof FACTS> = {}) {
     clock: plane.clock,
     log: plane.log,
     prober: {
-      async probe(_target, timeoutMs) {
+      async probe(target, timeoutMs) {
         facts.probes += 1;
-        if (facts.port === 'open') return {};
+        if (isAnswered(facts.port, target)) return {};
         if (facts.port === 'closed') throw new Error('refused', { cause: { code: 'ECONNREFUSED' } });
         await pause(plane.clock, timeoutMs);
         throw new Error('timeout');
@@ -166,6 +171,8 @@ test('a link that is away again and again, each time for a few seconds, loses no
 for (const [title, first, port, early, late] of [
   ['a server without volumes that is off', { isWriter: false }, 'silent', 'MachineSilent', 'MachineSilent'],
   ['an agent that is off', { isWriter: false, isAgent: true }, 'silent', 'MachineSilent', 'MachineSilent'],
+  ['a server whose link drops large packets', { isWriter: false }, 'narrow', 'LargePacketsLost', 'LargePacketsLost'],
+  ['a server whose process hangs', { isWriter: false }, 'hung', undefined, 'NodeSilent'],
   ['a writer whose processes have ended', {}, 'closed', 'NoAnswer', 'NoAnswer'],
   ['a server whose process has ended', { isWriter: false }, 'closed', undefined, 'NodeSilent'],
   ['an agent behind a firewall', { isWriter: false, isAgent: true, port: 'silent' }, 'silent', undefined, 'NodeSilent'],
