@@ -11,6 +11,7 @@
  * work.
  */
 import type { VolumeCopy, VolumeRecord } from '#src/volumes/record.ts';
+import { createFillPace } from './fill-pace.ts';
 import {
   type DiskError,
   firstSyncMarkOfGeneration,
@@ -262,6 +263,7 @@ export class VolumeWriterCore {
   /** The running resyncs by region, and the duration of the last one. */
   readonly resyncs = new Map<number, RegionResync>();
   lastResyncMs = Infinity;
+  readonly fillPace = createFillPace();
   /** The regions with damaged or unverified blocks, each with the copies that have reported damage, as a bit set. */
   readonly toRepair = new Map<number, number>();
   /** The finished resyncs that verification.ts has yet to evaluate. */

@@ -11,6 +11,7 @@ import type {
   VolumeWriterOperation,
   VolumeWriterResponse,
 } from './core.ts';
+import { noteFlushBesideFill } from './fill-pace.ts';
 import { regionsOfByteRange, VOLUME_BLOCK_BYTES, type VolumeDiskResult } from './messages.ts';
 import { copyReportsProgress } from './proof.ts';
 
@@ -307,7 +308,7 @@ export function settleVolumeOperation(core: VolumeWriterCore, operation: VolumeW
     return;
   }
   if (isBacklogSync(operation)) {
-    if (waiting === 0) endBacklogSync(core, operation);
+    if (waiting === 0) endBacklogSync(core, operation, nowMs);
     return;
   }
   if (type === 'read' && data === undefined) {
@@ -322,7 +323,11 @@ export function settleVolumeOperation(core: VolumeWriterCore, operation: VolumeW
     ) {
       if (!core.behindWrites.includes(operation)) core.behindWrites.push(operation);
       return;
-    } else answerVolumeOperation(core, operation);
+    } else {
+      if (type === 'flush' && request !== undefined)
+        noteFlushBesideFill(core.fillPace, operation.askedMs, nowMs, isSyncingFill(core));
+      answerVolumeOperation(core, operation);
+    }
   }
   if (waiting !== 0) return;
   core.operations.delete(id);
@@ -340,8 +345,14 @@ export function settleVolumeOperation(core: VolumeWriterCore, operation: VolumeW
   if (core.closing !== undefined) core.isDue = true;
 }
 
-function endBacklogSync(core: VolumeWriterCore, { id, targets }: VolumeWriterOperation): void {
+function isSyncingFill({ peers }: VolumeWriterCore): boolean {
+  for (const peer of peers.values()) if (peer.isSyncingFill) return true;
+  return false;
+}
+
+function endBacklogSync(core: VolumeWriterCore, { id, targets }: VolumeWriterOperation, nowMs: number): void {
   core.operations.delete(id);
+  core.fillPace.workedMs = nowMs;
   for (const peer of core.peers.values()) if (peer.bit === targets) peer.isSyncingFill = false;
   core.isDue = true;
 }

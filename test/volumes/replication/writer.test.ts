@@ -3,6 +3,7 @@ import test from 'ava';
 
 import { UNSYNCED_REGIONS_MAX } from '#src/volumes/replication/backlog.ts';
 import { VolumeCopyProtocol } from '#src/volumes/replication/copy.ts';
+import { FILL_REST_MS } from '#src/volumes/replication/fill-pace.ts';
 import {
   VOLUME_BLOCK_BYTES,
   VOLUME_COPY_UNRESPONSIVE_MS,
@@ -323,6 +324,37 @@ test('a new copy on a slow disk is filled at the pace of its syncs, and no flush
   t.is(volume.states(), 'a whole, c whole');
   t.true(volume.areEqual('a', 'c'));
 });
+
+for (const [usualMs, rests] of [
+  [0, true],
+  [100, false],
+] as const)
+  test(`a fill ${rests ? 'rests' : 'goes on'} after a Pod's flush of 100 ms, where others take ${usualMs} ms`, (t) => {
+    const regions = 4 * UNSYNCED_REGIONS_MAX;
+    const volume = new Volume('a');
+    volume.open('a');
+    volume.add('c');
+    for (const disk of volume.disks.values()) disk.data = new Uint8Array(regions * VOLUME_REGION_BYTES);
+    volume.edit({ bytes: regions * VOLUME_REGION_BYTES });
+    for (let region = 0; region < regions; region += 1) volume.ask('write', region * VOLUME_REGION_BYTES, [1]);
+    for (const disk of volume.disks.values()) disk.heldSyncs = [];
+    const flush = (ms: number): void => {
+      volume.ask('write', 0, [2]);
+      volume.ask('flush');
+      volume.nowMs += ms;
+      volume.finishSyncs('a');
+    };
+    for (let count = 0; count < 4; count += 1) flush(usualMs);
+    volume.edit({ copies: [...volume.record.copies, { node: 'c', state: 'behind' }] });
+    volume.pass(VOLUME_WRITER_TICK_MS);
+    flush(100);
+    const copied = (): number => volume.disks.get('c')!.work.filter(({ type }) => type === 'write').length;
+    const before = copied();
+    volume.finishSyncs('c');
+    t.is(copied() === before, rests);
+    volume.pass(FILL_REST_MS);
+    t.true(copied() > before);
+  });
 
 test('a volume copy that is notified of a new size allocates the marks for all new regions', (t) => {
   const copy = new VolumeCopyProtocol({ regions: 1, bootId: '1', nowMs: 0 });
