@@ -42,6 +42,8 @@ const BASELINE_READS = { count: 30, ms: 3000 };
 const VISITED_MS_MIN = 5000;
 /** How often a fault is played if Kontiki's own delays spoil its measurement, or if a single request would decide it. */
 const PLAYS_MAX = 3;
+/** Most of the default grace period. */
+const SLOW_STOP_MS = 25_000;
 /** How long the attempts that prove a recovery may take. */
 const PROOF_MS = 600_000;
 /** How long an application that has started may take for one more write, and for the last Pod that a fault names. */
@@ -173,7 +175,10 @@ class ApplicationPlayer {
     await this.#playWithoutFaults();
     const schedule = this.#options.plan(this.#entries());
     if (until === 'targets') return;
-    for (const fault of schedule) await this.#playUntilMeasured(fault);
+    for (const [at, fault] of schedule.entries()) {
+      await this.#playUntilMeasured(fault);
+      if (until === undefined && !this.#hasFindings()) this.#explainSlowStop(schedule.slice(at + 1));
+    }
     if (until === 'faults' || this.#hasFindings()) return;
     const calmMs = this.#testbed.nowMs();
     // An application may drop writes a moment after it works again, as when an old primary learns of its successor.
@@ -183,6 +188,20 @@ class ApplicationPlayer {
     await this.#requireConvergence();
     await this.#requireLevelOfAll(calmMs);
     if (!this.#hasFindings()) await this.#members.requireNoneGone();
+  }
+
+  /** The first estimate takes every stop to be quick. */
+  #explainSlowStop(rest: readonly ScheduledFault[]): void {
+    const { entry, fromMs, toMs } = this.#faults.at(-1)!;
+    if (
+      this.#visitors === undefined ||
+      entry.request.kind !== 'delete' ||
+      toMs - fromMs < SLOW_STOP_MS ||
+      rest.length === 0
+    )
+      return;
+    const took = `the Pod took ${Math.round((toMs - fromMs) / 1000)} s to stop, as when its program ignores SIGTERM`;
+    this.#control.show(`${took}; if all do, ${estimateScheduleTime(rest, toMs - fromMs)}`);
   }
 
   async #playUntilMeasured(fault: ScheduledFault): Promise<void> {

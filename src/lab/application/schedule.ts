@@ -11,6 +11,9 @@ const SOON_MS = 500;
 /** What a fault takes beyond its `for`, with a service that recovers at once. */
 const AROUND_FAULT_MS = 7000;
 
+export const stopsPods = ({ request: { kind } }: ApplicationFaultEntry): boolean =>
+  kind === 'delete' || kind === 'rollout';
+
 export interface ScheduledFault {
   entry: ApplicationFaultEntry;
   /** The wait before it: since the application works, or since the outer fault or its recovery began. */
@@ -49,8 +52,11 @@ export function scheduleApplicationFaults(
   );
 }
 
-export function estimateScheduleTime(schedule: readonly ScheduledFault[]): string {
-  const ms = schedule.reduce((sum, { afterMs, entry }) => sum + afterMs + entry.request.forMs + AROUND_FAULT_MS, 0);
+/** `stopMs` is how long a Pod has been seen to take to stop. */
+export function estimateScheduleTime(schedule: readonly ScheduledFault[], stopMs = 0): string {
+  const msOf = ({ afterMs, entry }: ScheduledFault): number =>
+    afterMs + entry.request.forMs + AROUND_FAULT_MS + (stopsPods(entry) ? stopMs : 0);
+  const ms = schedule.reduce((sum, fault) => sum + msOf(fault), 0);
   const minutes = Math.ceil(ms / 60_000);
   return `up to ${schedule.length} fault${schedule.length === 1 ? '' : 's'} will take about ${minutes} minute${minutes === 1 ? '' : 's'}`;
 }

@@ -11,7 +11,7 @@ import { formatShrunkSchedule, shrinkApplicationSchedule } from './shrink.ts';
 import { type ApplicationRun, unplayedApplicationRun, type ApplicationTestbed } from './testbed.ts';
 import { type ApplicationResult, formatFaultProgress } from './text.ts';
 import { judgeApplicationRun } from './verdict.ts';
-import { areFixesWorthTrying, tryFixes } from './service/fix-run.ts';
+import { adviseOnMissedRecovery, areFixesWorthTrying, tryFixes } from './service/fix-run.ts';
 import type { FixReport } from './service/fix-search.ts';
 import { wrapList } from '../verdict/text.ts';
 
@@ -85,6 +85,7 @@ export async function playApplicationVariant(
       } catch (error) {
         afterwards.push(`not all could be saved in ${folder}: ${errorMessageOf(error)}`);
       }
+      afterwards.unshift(...adviseOnMissedRecovery(experiment, played));
       if (options.savePatch === undefined || !areFixesWorthTrying(experiment, played)) return;
       const tried = await tryFixes({ ...setup, testbed, seed, show, savePatch: options.savePatch }, played);
       fixes = tried.reports;

@@ -37,6 +37,10 @@ export interface ModelWorkload {
   crashesAtFreeze?: boolean;
   /** During the first deletion of one of its Pods, other programs take the processors, and half of the requests time out. */
   isStarvedOnce?: boolean;
+  /** How long its Pods take to stop. */
+  stopMs?: number;
+  /** Its first freeze after the blackout meets no request, and every later one stops all its Pods. */
+  isSparedOnce?: boolean;
 }
 
 const objectOf = ({ name, kind = 'Deployment', replicas = 1, container }: ModelWorkload) =>
@@ -113,7 +117,11 @@ function siteTestbed(site: readonly ModelWorkload[], clock: ReturnType<typeof by
     let fromMs = clock.monotonicMs();
     const then = (state: 'failing' | 'away', ms: number): void =>
       void spans.push({ pod, state, fromMs, toMs: (fromMs += ms) });
-    if (kind === 'pause') {
+    if (kind === 'pause' && one.isSparedOnce && injected.at(-1)!.includes('pod/')) {
+      const isFirst = injected.filter((line) => line.startsWith('pause pod/')).length === 1;
+      for (const each of isFirst ? [] : podsOf(one))
+        spans.push({ pod: each, state: 'failing', fromMs, toMs: fromMs + forMs });
+    } else if (kind === 'pause') {
       then('failing', forMs);
       for (const fragile of site.filter(({ crashesAtFreeze }) => crashesAtFreeze).flatMap(podsOf))
         clock.after(forMs, () => hit('kill', fragile, 10_000 * 2 ** (restarts.get(fragile) ?? 0)));
@@ -171,7 +179,8 @@ function siteTestbed(site: readonly ModelWorkload[], clock: ReturnType<typeof by
       for (const pod of namesOf(target)) hit(kind, pod, sumDurationMs(time));
       const pods = namesOf(target).map((name) => `${namespace}/${name}`);
       const effects = pods.map((pod) => ({ pod, acted: true, did: kind, notReached: [] }));
-      return Promise.resolve({ pods, ended: sleep(sumDurationMs(time)).then(() => effects) });
+      const stopMs = kind === 'delete' ? site[0]!.stopMs : undefined;
+      return Promise.resolve({ pods, ended: sleep(stopMs ?? sumDurationMs(time)).then(() => effects) });
     },
   };
   return { testbed, injected };
@@ -187,6 +196,7 @@ export async function playSite(
   const { testbed, injected } = siteTestbed(site, clock);
   await testbed.patch(patch);
   const state: { result?: ApplicationResult; patchText?: string } = {};
+  const progress: string[] = [];
   const nothing = () => Promise.resolve([]);
   const setup: Parameters<typeof playApplicationVariant>[0] = {
     experiment,
@@ -201,12 +211,12 @@ export async function playSite(
     shrinkRuns: 0,
     evidence: { folder: '', saveFinding: () => Promise.resolve('') },
     savePatch: (text) => nothing().finally(() => (state.patchText = text)),
-    progress: () => undefined,
+    progress: (line) => progress.push(line),
   }).then((result) => (state.result = result));
   for (; state.result === undefined; await nextTurn()) {
     assert(clock.monotonicMs() < RUN_MS_MAX, 'invariant: a run on the model ends');
     move(50);
   }
   const text = formatVerdict(explainedVerdictOf(experiment, state.result)).join('\n');
-  return { ...state.result, text, injected, patchText: state.patchText };
+  return { ...state.result, text, injected, progress: progress.join('\n'), patchText: state.patchText };
 }

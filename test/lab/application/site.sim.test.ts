@@ -97,6 +97,25 @@ test('timeouts on a starved machine are not held against the service, and the fa
   t.regex(text, /checked: success \(5 faults\), recovery \(6 faults\)/);
 });
 
+test('a freeze that no request has waited for is played again', async (t) => {
+  const { text, progress } = await playSite([{ ...WELL_MADE, isSparedOnce: true }]);
+  t.regex(progress, /no request has waited for the frozen Pod, so this fault is played again/);
+  t.regex(text, /^✘ .*pause deployment\/web/);
+});
+
+test('a slow stop is explained, and corrects the estimate', async (t) => {
+  const { progress } = await playSite([{ ...WELL_MADE, stopMs: 31_000 }]);
+  t.regex(
+    progress,
+    /about 1 minute\n[^]*took 31 s to stop, .* SIGTERM; if all do, up to 4 faults will take about 2 minutes/,
+  );
+});
+
+test('a service that does not recover gets advice', async (t) => {
+  const { text } = await playSite([{ name: 'web', startMs: 200_000 }]);
+  t.regex(text, /did not recover[^]*to recover from the delete: those that call deployment\/web must connect again/);
+});
+
 test('an accepted finding gets no fix', async (t) => {
   const { fixes } = await playSite(
     [

@@ -1,7 +1,7 @@
 /** Follows a failed run with the search for fixes: plays its trials in the same cluster, and saves the patch. */
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ApplicationExperiment, ApplicationVariant } from '../experiment.ts';
-import { isFindingOfVisitors, listOpenFindings } from '../findings.ts';
+import { counted, isFindingOfVisitors, listOpenFindings } from '../findings.ts';
 import { playApplication } from '../run.ts';
 import { scheduleApplicationFaults } from '../schedule.ts';
 import type { ApplicationRun, ApplicationTestbed } from '../testbed.ts';
@@ -15,6 +15,39 @@ export const areFixesWorthTrying = (experiment: ApplicationExperiment, run: Appl
   run.end === undefined &&
   experiment.client.count === 0 &&
   listOpenFindings(experiment, run).every((one) => isFindingOfVisitors(experiment, one));
+
+/** A fix is proved by one to three plays of each fault that has failed. */
+const PLAYS_OF_A_PROOF = 2;
+
+function timeOfOpenFaultsMs(experiment: ApplicationExperiment, run: ApplicationRun): number {
+  const open = new Set(listOpenFindings(experiment, run).map(({ fault }) => run.faults[fault]!));
+  return (
+    PLAYS_OF_A_PROOF * [...open].reduce((sum, { fromMs, toMs, recoveredMs = toMs }) => sum + recoveredMs - fromMs, 0)
+  );
+}
+
+/** Says what is needed where the service stayed down after a fault. No fix can be tried then, since it is no longer as it was installed. */
+export function adviseOnMissedRecovery(
+  { visitors }: ApplicationExperiment,
+  { end, faults, visits = [] }: ApplicationRun,
+): string[] {
+  const last = faults.at(-1);
+  const failed = visits.findLast(({ isOk }) => !isOk);
+  if (
+    visitors === undefined ||
+    end?.outcome !== 'failed' ||
+    last === undefined ||
+    last.recoveredMs !== undefined ||
+    failed === undefined
+  )
+    return [];
+  const { kind, target } = last.entry.request;
+  const needs =
+    failed.latencyMs >= visitors.goal.timeoutMs
+      ? 'requests still hang: the programs need timeouts on their connections, and must drop requests whose clients have left'
+      : `those that call ${target} must connect again after an error, and what it keeps must be on a claim, or be set up again by each new Pod`;
+  return [`to recover from the ${kind}: ${needs}`, ''];
+}
 
 export async function tryFixes(
   setup: {
@@ -30,11 +63,12 @@ export async function tryFixes(
 ): Promise<{ reports: FixReport[]; lines: string[] }> {
   const { experiment, variant, testbed, signal, seed, show } = setup;
   // The trials take minutes, and the table need not wait for them.
+  const minutes = Math.ceil(timeOfOpenFaultsMs(experiment, run) / 60_000);
   const lead = [
     '',
     ...formatCostTable(experiment, run),
     '',
-    'looking for fixes; Ctrl-C ends that, and keeps the verdict',
+    `looking for fixes, in a few rounds of up to about ${counted(minutes, 'minute')}; Ctrl-C ends that, and keeps the verdict`,
   ];
   const showTrial = (line: string): void => [...lead.splice(0), line].forEach((one) => show(one));
   // A fix is compared with the run at that run's rate.
