@@ -42,11 +42,15 @@ export function blameMachine(
   // Only a bad link goes on hurting. Pods beside a slow disk are well again once its copies have gone, and those of a machine
   // that is down get no traffic.
   const untilMs = isBadLinkIssue(machine) ? Infinity : machine.sinceMs + NOTICED_WITHIN_MS;
-  const isEffect = ({ namespace, state, sinceMs, isAgeUnknown }: ObjectIssue): boolean =>
-    namespaces.has(namespace) &&
+  const isSymptom = ({ state, sinceMs, isAgeUnknown }: ObjectIssue): boolean =>
     SYMPTOMS.test(state) &&
     ((isAgeUnknown === true && !isDownMachineIssue(machine)) ||
       (sinceMs >= machine.sinceMs - NOTICED_WITHIN_MS && sinceMs <= untilMs));
+  // A member that has lost its peers fails its readiness probe. So does a wrong release, at any later time.
+  const hasLostPeers = ({ state, sinceMs }: ObjectIssue): boolean =>
+    state === 'NotReady' && isBadLinkIssue(machine) && Math.abs(sinceMs - machine.sinceMs) <= NOTICED_WITHIN_MS;
+  const isEffect = (issue: ObjectIssue): boolean =>
+    namespaces.has(issue.namespace) && (isSymptom(issue) || hasLostPeers(issue));
   const asCaused = ({ affects, outages = [] }: ObjectIssue): ObjectIssue => ({
     ...machine,
     affects,

@@ -30,6 +30,17 @@ test('a degraded machine is the cause of new timeouts in the namespaces that hav
   t.deepEqual(blamed('SlowDisk'), ['blog', 'c', 'old', 'typo', 'web']);
 });
 
+test('a readiness probe that begins to fail together with a link is listed under its machine', (t) => {
+  const pods = [{ metadata: { namespace: 'shop', name: 'raft-0' }, spec: { nodeName: 'c', containers: [] } }];
+  const machine = issue('Node', 'c', 'BrokenPath');
+  const others = [
+    issue('StatefulSet', 'raft', 'NotReady'),
+    issue('Deployment', 'later', 'NotReady', { sinceMs: 2 * NOW_MS }),
+  ];
+  const left = blameMachine([machine, ...others], machine, { pods, failovers: [] });
+  t.deepEqual(left.map(({ name }) => name).toSorted(), ['c', 'later']);
+});
+
 for (const state of ['DiskPressure', 'FlappingLink'])
   test(`a machine with ${state} is one message, whatever parts of it fail`, (t) => {
     const problem = (node: string, part: string) => issue('Node', node, 'Problem', { part });
