@@ -83,7 +83,7 @@ export async function searchSimWorldsByCoverage(
 
 export interface SimExhaustiveOptions extends Pick<SimSearchOptions, 'seconds' | 'usedSeconds' | 'signal'> {
   /** Awaited now and then during the search of a graph, so that the caller can print progress and handle signals. */
-  during?: (progress: { states: number; waiting: number }) => Promise<void>;
+  during?: (progress: { states: number; waiting: number; playedRuns?: number }) => Promise<void>;
 }
 
 /** Visits all states of each small setup of these simulated worlds, until the first violation or the time limit. */

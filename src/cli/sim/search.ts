@@ -89,6 +89,7 @@ const INTERRUPTED = 130;
 /** The CPU time between two progress lines. */
 const PROGRESS_SECONDS = 60;
 const GRAPH_PROGRESS_SECONDS = 10;
+const RUNS_PROGRESS_MS = 30_000;
 
 /**
  * Returns this process's CPU time in seconds. The simulator's search is budgeted in CPU time, so that a busy machine
@@ -325,13 +326,30 @@ function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
 const loaded = (names: readonly string[], code: CodeUnderTest): Promise<SearchableSimWorld[]> =>
   Promise.all(names.map((name) => loadSimWorld(name, code)));
 
+/** Goes by the real clock, since such runs mostly wait for another process. */
+function runsProgress(print: ((line: string) => void) | undefined): (played: number, waiting: number) => void {
+  let first = { played: Infinity, atMs: 0 };
+  let nextMs = 0;
+  return (played, waiting) => {
+    const nowMs = performance.now();
+    // The count starts again with each level.
+    if (played <= first.played) [first, nextMs] = [{ played, atMs: nowMs }, nowMs + 1000 * GRAPH_PROGRESS_SECONDS];
+    if (nowMs < nextMs) return;
+    nextMs = nowMs + RUNS_PROGRESS_MS;
+    const minutes = Math.ceil((waiting * (nowMs - first.atMs)) / (played - first.played) / 60_000);
+    print?.(`  so far: ${count(played)} runs in live processes; the other ${count(waiting)} take about ${minutes} min`);
+  };
+}
+
 export function graphProgress(
   print: ((line: string) => void) | undefined,
 ): NonNullable<SimExhaustiveOptions['during']> {
   let nextSeconds = 0;
   let lastStates = Infinity;
-  return async ({ states, waiting }) => {
+  const tellRuns = runsProgress(print);
+  return async ({ states, waiting, playedRuns }) => {
     await setImmediate();
+    if (playedRuns !== undefined) return tellRuns(playedRuns, waiting);
     // The count starts again with each setup.
     if (states <= lastStates) nextSeconds = usedCpuSeconds() + GRAPH_PROGRESS_SECONDS;
     lastStates = states;

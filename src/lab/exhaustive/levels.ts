@@ -132,8 +132,14 @@ class LevelSearch {
   }
 
   #playLevel(share: number): Promise<boolean> {
-    const { isOver, during } = this.#options;
+    const { isOver, during, restart } = this.#options;
     const runs = this.#runs;
+    // Runs from the start share no states, and may take seconds each.
+    if (restart !== undefined)
+      return runs.playLevel(
+        () => isOver(share),
+        () => during?.({ states: 0, waiting: runs.waitingCount, playedRuns: runs.furtherRunCount + runs.missedCount }),
+      );
     let count = 0;
     return runs.playLevel(
       () => isOver(share),

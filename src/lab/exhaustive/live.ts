@@ -15,6 +15,7 @@ import { describeCauses, numberedLine } from './entry-text.ts';
 import { beginTimedSearch, type StorySearchOptions } from './exhaustive.ts';
 import { describeExtent, whyTooShallow } from './extent.ts';
 import { searchByLevels } from './levels.ts';
+import { LivePlayers } from './live-players.ts';
 
 export const LIVE_REPLAYS = 5;
 
@@ -42,7 +43,21 @@ export async function searchLiveStory(
     `! no proof: the reconciler keeps state or depends on chance, so each run had a live process (${options.why})`,
   );
   const entries = entriesOf(story, options);
-  const searched = await searchByLevels(model, { ...options, isOver, entries, restart: () => model.restart() });
+  const players = new LivePlayers(model, () =>
+    world.graph.begin(
+      story,
+      () => undefined,
+      () => options.signal?.aborted === true,
+    ),
+  );
+  const searched = await searchByLevels(model, {
+    ...options,
+    isOver,
+    entries,
+    restart: () => model.restart(),
+    furtherPlayers: (runCount) => players.forLevel(runCount),
+  });
+  players.addUp();
   const outcome = {
     tally,
     extent: `${describeExtent(searched)}${describeActorStory({ ...story, name: '', waive: [] })}`,

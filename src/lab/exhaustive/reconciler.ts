@@ -116,7 +116,9 @@ export function withReconcilerEvidence(
         `the reconcile of ${title} never succeeds: ${error}; check its stand-ins, and that the story has what it needs`,
     ),
     ...(writtenKinds.length === 0 && neverSucceeded.length === 0
-      ? ['the reconciler never wrote anything; let the story create an object that it handles']
+      ? [
+          'the reconciler never wrote anything; let the story create an object that it handles, and make any schedule in it due at once',
+        ]
       : []),
     ...(namesFaults === true
       ? idle.map((fault) => `no ${fault} could happen in this story; remove it from 'faults'`)

@@ -10,6 +10,7 @@ export type OperatorWebhook = NonNullable<ReconcilerHello['mutates']>[number] & 
 export interface WebhookReviewRequest {
   uid: string;
   operation: string;
+  userInfo: { username: string; groups: string[] };
   object: KubeObject;
   oldObject: KubeObject | null;
 }

@@ -545,14 +545,19 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     return this.#own?.reconciler.calls.waitedMs ?? 0;
   }
 
-  async confirm(goesOn: () => boolean, sampleSize?: number): Promise<boolean> {
-    if (this.#own === undefined) return true;
+  get reconcilerWork(): StoryTally['reconciler'] {
+    if (this.#own === undefined) return undefined;
     const { calls, worker } = this.#own.reconciler;
-    this.tally.reconciler = {
+    return {
       runCount: calls.runCount,
       writtenKinds: [...worker.writtenKinds].map(({ kind }) => kind),
       neverSucceeded: this.#own.guarantees.listNeverSucceeded(),
     };
+  }
+
+  async confirm(goesOn: () => boolean, sampleSize?: number): Promise<boolean> {
+    if (this.#own === undefined) return true;
+    this.tally.reconciler = this.reconcilerWork;
     return await this.#own.reconciler.confirm(goesOn, sampleSize);
   }
 

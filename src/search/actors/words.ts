@@ -102,7 +102,7 @@ function tellRequest(request: StoreRequest): string {
   const title = slot?.title ?? `a ${resource.kind}`;
   const replicas =
     write.verb === 'patch' ? (write.patch.body as { spec?: { replicas?: number } }).spec?.replicas : undefined;
-  if (replicas !== undefined) return `scale ${title} to ${replicas}`;
+  if (typeof replicas === 'number') return `scale ${title} to ${replicas}`;
   return `${write.verb} ${'subresource' in write && write.subresource === 'status' ? 'the status of ' : ''}${title}`;
 }
 
@@ -114,8 +114,8 @@ export function tellChange(change: {
   const { slot, from, to } = change;
   if (to === undefined) return `${slot.title} is gone`;
   if (from === undefined) {
-    const { replicas } = (to.object as { spec?: { replicas?: number } }).spec ?? {};
-    return `${slot.title} is created${replicas === undefined ? '' : ` with replicas ${replicas}`}`;
+    const { replicas } = (to.object as { spec?: { replicas?: unknown } }).spec ?? {};
+    return `${slot.title} is created${typeof replicas === 'number' ? ` with replicas ${replicas}` : ''}`;
   }
   const old = fieldsOf(from.object);
   const now = fieldsOf(to.object);

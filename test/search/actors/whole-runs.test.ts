@@ -31,6 +31,21 @@ test.serial('merging runs loses none of the states that they reach from the star
   t.is(merged.symmetricDifference(apart).size, 0);
 });
 
+test.serial('several players share the runs of a level, and play the same ones as one', async (t) => {
+  const model = await modelOf(storyOf("a StatefulSet's rollout"));
+  const countsOf = async (further: number): Promise<number[]> => {
+    const counts = Array.from({ length: further + 1 }, () => 0);
+    const [restart, ...others] = counts.map((_, at) => () => Promise.resolve(model).finally(() => (counts[at]! += 1)));
+    const runs = new WholeRuns(model, { restart, furtherPlayers: () => Promise.resolve(others) });
+    for (let level = 0; level <= 1; level += 1) t.true(await runs.playLevel(never));
+    return [runs.runCount, Math.min(...counts)];
+  };
+  const [alone] = await countsOf(0);
+  const [together, fewest = 0] = await countsOf(3);
+  t.is(together, alone);
+  t.true(fewest > 0);
+});
+
 test.serial('a finding has no needless fault, and comes back by its steps and by its deviations', async (t) => {
   const mutation = 'rollout-does-not-wait';
   const setup = storyOf('a rollout of two Pods');

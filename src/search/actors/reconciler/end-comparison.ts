@@ -91,7 +91,7 @@ export class EndComparison {
 
   #compare(told: number, objects: readonly KubeObject[], fault: OperatorFault | undefined): EndDifference[] {
     const create = () => this.#setup.compareEnds(this.#calm.get(told)!.map((one) => this.#comparedObjectsOf(one)));
-    return this.#comparers.getOrInsertComputed(told, create)(objects, fault);
+    return withoutIdleConditions(this.#comparers.getOrInsertComputed(told, create)(objects, fault));
   }
 
   /** The story's objects and the reconciler's, without what built-in controllers record of the way there. */
@@ -118,6 +118,22 @@ export class EndComparison {
         return copy;
       });
   }
+}
+
+/**
+ * Many operators add a condition such as `Progressing` only once it has been true. So one that is false says the same as none,
+ * and whether it is there depends on what the operator has happened to see.
+ */
+export function withoutIdleConditions(differences: readonly EndDifference[]): EndDifference[] {
+  const idle = differences.flatMap(({ object, field, expected, found }) => {
+    const [, condition] = /^(status\.conditions\[(?!Ready\]|Available\]).*\]\.)status$/.exec(field) ?? [];
+    return condition !== undefined && [expected, found].toSorted().join() === '(absent),False'
+      ? { object, condition }
+      : [];
+  });
+  return differences.filter(
+    (one) => !idle.some(({ object, condition }) => one.object === object && one.field.startsWith(condition)),
+  );
 }
 
 /** If the number of objects differs, their fields were not compared. */

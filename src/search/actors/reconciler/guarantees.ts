@@ -13,7 +13,7 @@ import { tellChange } from '../words.ts';
 import { type EndComparer, EndComparison, type EndDifference, GENERATED_SUFFIX } from './end-comparison.ts';
 import { type StoryReconciler, WAITS_MAX } from './reconciler.ts';
 import { DELETIONS_COUNTED_MAX } from './state.ts';
-import { refuseLimitsOfModel } from './limits.ts';
+import { failsOnOwnObject, refuseLimitsOfModel } from './limits.ts';
 import type { ReconcileTask } from './tasks.ts';
 import { draftForRehearsal } from './worker.ts';
 import { withoutTimesInNames } from './timestamps.ts';
@@ -38,6 +38,15 @@ export class ReconcilerGuarantees {
     this.#notes = notes;
     this.#story = story;
     this.#reconciler = reconciler;
+    // A late create brings back what was rightly deleted. To delete that again loses nothing.
+    reconciler.worker.isCleanup = (state, slot) => {
+      const calm = this.ends.calmStateAt(state.history.facts.told);
+      return (
+        calm !== undefined &&
+        calm.stored(slot) === undefined &&
+        countDeletions(state, slot) >= countDeletions(calm, slot)
+      );
+    };
   }
 
   /**
@@ -86,6 +95,7 @@ export class ReconcilerGuarantees {
         : HOLDS;
       // Until the story's end, it may wait for an object that the user has yet to create.
       const error = timed.includes(task) || end?.requeues === false ? end?.error : undefined;
+      const isJudged = next === undefined || failsOnOwnObject(state, error);
       const isStuck = next === undefined ? error !== undefined : next.do === 'wait';
       refuseLimitsOfModel(state, {
         task,
@@ -94,19 +104,18 @@ export class ReconcilerGuarantees {
         primaries: watches.primaries,
         idleParts,
       });
-      if (error !== undefined && !hasCalmRuns && next !== undefined)
+      if (error !== undefined && !hasCalmRuns && !isJudged)
         this.#notes.add(
           `! at rest before step ${state.history.facts.told + 1}, the reconcile of ${task.title} fails: ${error}`,
         );
-      // At the story's end, `converges` judges the error.
-      if (!hasCalmRuns) this.#noteCalmError(task, next === undefined ? undefined : error);
+      if (!hasCalmRuns) this.#noteCalmError(task, isJudged ? undefined : error);
       const how = end?.requeues === true ? 'fails forever' : 'gives up';
       const ends = error === undefined ? HOLDS : broken(`the reconcile of ${task.title} ${how}: ${error}`);
       const why = changed === undefined ? this.#whyOnlyRestsHere(state, task) : undefined;
       if (why !== undefined) return [this.#answer(WAKE_UPS, task, HOLDS), this.#answer(CONVERGES, task, broken(why))];
       return [
         this.#answer(WAKE_UPS, task, woken, changed && { other: steadyTitleOf(changed.slot.title) }),
-        next === undefined ? this.#answer(CONVERGES, task, ends, { error }) : { rule: CONVERGES, answer: NOT_OVER },
+        isJudged ? this.#answer(CONVERGES, task, ends, { error }) : { rule: CONVERGES, answer: NOT_OVER },
       ];
     });
   }
@@ -161,13 +170,11 @@ export class ReconcilerGuarantees {
 
   /** An object that was deleted and made again looks as before, but a claim or a password has lost its content. */
   #askOfLostObjects(state: StateDraft, calm: StateDraft): StoryAnswer[] {
-    const countIn = ({ reconciler }: StateDraft, slot: ObjectSlot): number =>
-      reconciler!.deleted.filter((one) => one === slot).length;
     const all = new Set([...state.reconciler!.deleted, ...calm.reconciler!.deleted]);
     if (all.size === 0) return [{ rule: 'deletions', answer: HOLDS }];
     return [...all].map((slot) => {
-      const count = countIn(state, slot);
-      const usual = countIn(calm, slot);
+      const count = countDeletions(state, slot);
+      const usual = countDeletions(calm, slot);
       if (usual === DELETIONS_COUNTED_MAX)
         return this.#answer('deletions', slot, notApplicable('it is deleted too often'));
       const why = `the reconciler has deleted ${slot.title} ${count === 1 ? 'once' : `${count} times`}, and in a calm run ${['never', 'once'][usual] ?? `${usual} times`}`;
@@ -207,6 +214,9 @@ export class ReconcilerGuarantees {
     return { rule, subject: steadyTitleOf(of.title), answer, about: { object: steadyTitleOf(title), ...about } };
   }
 }
+
+const countDeletions = ({ reconciler }: StateDraft, slot: ObjectSlot): number =>
+  reconciler!.deleted.filter((one) => one === slot).length;
 
 const NOT_OVER = notApplicable('the story never ended');
 

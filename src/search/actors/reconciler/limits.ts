@@ -11,6 +11,7 @@ export const UNATTENDED_KINDS =
 /** The words of Go, Python and Node.js for a connection that has failed. No container runs here that could accept one. */
 const NETWORK_ERROR =
   /dial (?:tcp|udp)|no such host|connection refused|network is unreachable|name resolution|ECONNREFUSED|ENOTFOUND/i;
+const OWN_WEBHOOK_REFUSAL = /admission webhook "\S+\.operator\.kontiki" denied/;
 const UNKNOWN_KIND = /no matches for kind|no kind is registered/;
 
 interface RestingReconcile {
@@ -23,6 +24,10 @@ interface RestingReconcile {
   readonly idleParts: readonly string[];
 }
 
+/** No stand-in and no later step of the user can be the cause of this error. */
+export const failsOnOwnObject = ({ reconciler }: StateDraft, error = ''): boolean =>
+  reconciler!.made.some(({ slot }) => error.includes(`"${slot.name}" already exists`));
+
 /** Faults: SIM_RECONCILER_UNJUDGED. */
 export function refuseLimitsOfModel(
   state: StateDraft,
@@ -34,6 +39,10 @@ export function refuseLimitsOfModel(
   if (UNKNOWN_KIND.test(error))
     throw reconcilerUnjudged(`${subject} needs a definition in 'setup', or a type in its scheme: ${error}`);
   if (!isCalmRunStuck) return;
+  if (OWN_WEBHOOK_REFUSAL.test(error))
+    throw reconcilerUnjudged(
+      `${subject} is refused by the operator's own webhook. If that knows the operator by its account, call ServiceAccount(NAMESPACE, NAME) on the checker: ${error}`,
+    );
   if (idleParts.length > 0 && error !== '')
     throw reconcilerUnjudged(
       `${subject} fails, and may need ${idleParts[0]}, which does not run here; do its work in main.go or in 'setup': ${error}`,

@@ -52,6 +52,7 @@ const HELLO = objectValidator({
   ),
   mutates: optionalValidator(listValidator(WEBHOOK)),
   validates: optionalValidator(listValidator(WEBHOOK)),
+  serviceAccount: optionalValidator(objectValidator({ namespace: nonEmptyTextValidator, name: nonEmptyTextValidator })),
   idle: optionalValidator(listValidator(nonEmptyTextValidator)),
   owns: optionalValidator(listValidator(KIND)),
   watches: optionalValidator(listValidator(KIND)),

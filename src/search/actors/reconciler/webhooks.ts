@@ -20,14 +20,25 @@ import { answerRequests, readStored } from './caches.ts';
 import type { ReconcilerCallTree } from './call-tree.ts';
 import { type ReconcilerHello, reconcilerUnjudged } from './protocol.ts';
 
+/** Kubebuilder's, before its kustomization adds a prefix. */
+const USUAL_ACCOUNT = { namespace: 'system', name: 'controller-manager' };
+/** The field managers of all writers but the operator. */
+const OTHER_MANAGERS = [undefined, 'story', 'kube-controller-manager'];
+
 export class ReconcilerWebhooks implements StoreWebhooks {
   readonly #pool: ObjectPool;
   readonly #calls: ReconcilerCallTree;
   readonly #webhooks: readonly OperatorWebhook[];
+  readonly #userInfo: WebhookReviewRequest['userInfo'];
   #reviewCount = 0;
 
   /** `calls` has a process of its own, since a reconcile may be waiting for the write that is admitted. */
-  constructor(pool: ObjectPool, calls: ReconcilerCallTree, { mutates = [], validates = [] }: ReconcilerHello) {
+  constructor(pool: ObjectPool, calls: ReconcilerCallTree, hello: ReconcilerHello) {
+    const { mutates = [], validates = [], serviceAccount: { namespace, name } = USUAL_ACCOUNT } = hello;
+    this.#userInfo = {
+      username: `system:serviceaccount:${namespace}:${name}`,
+      groups: ['system:serviceaccounts', `system:serviceaccounts:${namespace}`, 'system:authenticated'],
+    };
     this.#pool = pool;
     this.#calls = calls;
     this.#webhooks = [
@@ -49,7 +60,8 @@ export class ReconcilerWebhooks implements StoreWebhooks {
       const verdict = isOfCluster ? ALLOWED : left.shift();
       if (verdict !== undefined) return responseOf(request, verdict);
       const webhook = own[Number(new URL(url).pathname.slice(1))]!;
-      exchange.open ??= { id: this.#reviewCount++, webhook, request };
+      const writer = !OTHER_MANAGERS.includes(options.fieldManager) && { userInfo: this.#userInfo };
+      exchange.open ??= { id: this.#reviewCount++, webhook, request: { ...request, ...writer } };
       throw new Error('the verdict is not known yet');
     };
     const exchange: WebhookExchange = {

@@ -56,6 +56,8 @@ interface WorkerSetup {
 export class ReconcilerWorker {
   /** The kinds that the reconciler has changed in any state. */
   readonly writtenKinds = new Set<ApiKind>();
+  /** Whether a further deletion only removes what should not be there. The calm runs decide that (guarantees.ts). */
+  isCleanup: (state: StateDraft, slot: ObjectSlot) => boolean = () => false;
   readonly #setup: WorkerSetup;
   /** Equal answers must be identical. */
   readonly #refusals = new Map<string, Error>();
@@ -158,7 +160,8 @@ export class ReconcilerWorker {
     }
     if (before === undefined && after !== undefined && isGarbage(draft, after, pool))
       changeReconciler(draft, { futileCreates: draft.reconciler!.futileCreates + 1 });
-    const isCounted = write.write.verb === 'delete' && after !== before && !before?.object.metadata?.generateName;
+    const isDeletion = write.write.verb === 'delete' && after !== before && !before?.object.metadata?.generateName;
+    const isCounted = isDeletion && !this.isCleanup(draft, slot);
     if (isCounted && deleted.filter((one) => one === slot).length < DELETIONS_COUNTED_MAX)
       changeReconciler(draft, { deleted: [...deleted, slot].sort(byId) });
     return answer;

@@ -10,9 +10,14 @@ import { playDeviations, type PlayedModel, type RunPoint, type WholeRunFinding }
 /** Each waiting run keeps a state alive. This many take about 1 GB. */
 const WAITING_RUNS_MAX = 1_000_000;
 
+/** Gives the model for the next run, which is then played from its start. */
+export type Player = () => Promise<PlayedModel>;
+
 export interface WholeRunsOptions {
-  /** For a model that cannot return to a state: gives the model for the next run, which is then played from its start. */
-  readonly restart?: (() => Promise<PlayedModel>) | undefined;
+  /** For a model that cannot return to a state. */
+  readonly restart?: Player | undefined;
+  /** Called before each level, with its number of runs. Each player that it returns plays runs beside that of `restart`. */
+  readonly furtherPlayers?: ((runCount: number) => Promise<Player[]>) | undefined;
   /** Gets each violation. By default the first one ends the search. */
   readonly goesOnAfter?: ((finding: WholeRunFinding) => boolean) | undefined;
   /** By default, runs without faults come first, so that a finding has no fault where a slow party is enough. */
@@ -63,29 +68,44 @@ export class WholeRuns {
 
   /** Plays the next level, and returns true if all its runs have passed. `between` is awaited after each run. */
   async playLevel(isOver: () => boolean, between?: () => Promise<void> | undefined): Promise<boolean> {
-    const { restart, goesOnAfter } = this.#options;
+    const { restart, furtherPlayers } = this.#options;
+    const goesOn = (): boolean => !this.#hasStoppedRun && this.finding === undefined;
     // A run that was stopped has marked states whose future nobody has seen.
-    if (this.isFull || this.#hasStoppedRun || this.finding !== undefined) return false;
-    while (this.waitingCount > 0) {
-      if (isOver()) return false;
-      const { from, deviations } = this.#draw();
-      const options = { from, isOver, offer: this.#offer, seen: restart === undefined ? this.#seen : undefined };
-      let end = await playDeviations((await restart?.()) ?? this.#model, deviations, { ...options, goesOnAfter });
-      // Endless work ends its own run, but the others can be played.
-      if (end.is === 'broken' && deviations.length > 0 && goesOnAfter?.(end.finding) === true) end = { is: 'passed' };
-      if (end.is === 'broken') this.finding = end.finding;
-      this.#hasStoppedRun = end.is === 'stopped';
-      if (end.is === 'broken' || end.is === 'stopped') return false;
-      if (end.is === 'passed') this.furtherRunCount += 1;
-      if (end.is === 'missed') this.missedCount += 1;
-      await between?.();
-    }
+    if (this.isFull || !goesOn()) return false;
+    const players = [restart, ...((await furtherPlayers?.(this.waitingCount)) ?? [])];
+    const play = async (player: Player | undefined): Promise<void> => {
+      while (this.waitingCount > 0 && goesOn() && !isOver()) {
+        await this.#playRun(player, isOver).catch((error: unknown) => {
+          this.#hasStoppedRun = true;
+          throw error;
+        });
+        if (goesOn()) await between?.();
+      }
+    };
+    // A run may add others to its own level, after the other players have found none left.
+    while (this.waitingCount > 0 && goesOn() && !isOver())
+      for (const ended of await Promise.allSettled(players.map(play)))
+        if (ended.status === 'rejected') throw ended.reason;
+    if (this.waitingCount > 0 || !goesOn()) return false;
     this.level += 1;
     this.runCount += this.furtherRunCount;
     this.furtherRunCount = 0;
     this.isFull = this.#later === undefined;
     [this.#waiting, this.#later] = [this.#later ?? [[], []], [[], []]];
     return true;
+  }
+
+  async #playRun(player: Player | undefined, isOver: () => boolean): Promise<void> {
+    const { goesOnAfter } = this.#options;
+    const { from, deviations } = this.#draw();
+    const options = { from, isOver, offer: this.#offer, seen: player === undefined ? this.#seen : undefined };
+    let end = await playDeviations((await player?.()) ?? this.#model, deviations, { ...options, goesOnAfter });
+    // Endless work ends its own run, but the others can be played.
+    if (end.is === 'broken' && deviations.length > 0 && goesOnAfter?.(end.finding) === true) end = { is: 'passed' };
+    if (end.is === 'broken') this.finding ??= end.finding;
+    if (end.is === 'stopped') this.#hasStoppedRun = true;
+    if (end.is === 'passed') this.furtherRunCount += 1;
+    if (end.is === 'missed') this.missedCount += 1;
   }
 
   /** In a random order, a level that time cuts short is a sample of the whole story, and not of its beginning. */

@@ -12,8 +12,11 @@ const CREATE = { apply: { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name:
 const EDIT = { patch: 'ConfigMap/a', with: { data: { b: '1' } } };
 const DELETE = { delete: 'ConfigMap/a' };
 
-const fileOf = (habit: string, story: object[], faults: string[] = []): string => {
-  const controller = { reconcile: [process.execPath, join(import.meta.dirname, 'notes.mjs')], env: { HABIT: habit } };
+const fileOf = (habit: string, story: object[], faults: string[] = [], env = {}): string => {
+  const controller = {
+    reconcile: [process.execPath, join(import.meta.dirname, 'notes.mjs')],
+    env: { HABIT: habit, ...env },
+  };
   return fileWith(`# mine\n${stringify({ controller, story, faults, exhaustive: { lag: 1 } })}`);
 };
 const causesIn = (text: string): string[] => [...text.matchAll(/cause: "(.*)"/g)].map(([, cause]) => cause!);
@@ -37,6 +40,31 @@ for (const [search, flags] of Object.entries({ 'whole runs': ['--deviations', '2
     t.deepEqual(causesIn(text), ['ConfigMap/a after kill']);
   });
 }
+
+test.serial('to delete again what a late create has brought back is no finding', async (t) => {
+  const { text } = await briefLab(
+    'run',
+    fileOf('suspends-role', [CREATE, EDIT], ['leader-change']),
+    '--deviations',
+    '2',
+  );
+  t.regex(text, /^✔ /);
+});
+
+test.serial('a create that fails on its own object is a finding, although the story deletes the owner', async (t) => {
+  const { text } = await briefLab('run', fileOf('creates-blindly', [CREATE, DELETE]), '--deviations', '1');
+  t.regex(text, /^✘ .*converges: the reconcile of ConfigMap\/a fails forever: .*"role-of-a" already exists/);
+});
+
+test.serial(
+  "a webhook sees the operator's writes as those of its account, and a refusal of them says so",
+  async (t) => {
+    const run = async (ACCOUNT: string) =>
+      (await briefLab('run', fileOf('writes-guarded', [CREATE], [], { ACCOUNT }))).text;
+    t.regex(await run('notes'), /^✔ /);
+    t.regex(await run('other'), /^\? .*refused by the operator's own webhook.*ServiceAccount/);
+  },
+);
 
 test.serial('a shared object that stays is a note', async (t) => {
   const { text } = await briefLab('run', fileOf('shares-role', [CREATE, DELETE], ['kill']));

@@ -164,6 +164,14 @@ const BEFORE_SECRET = {
   async 'reads-managers'({ metadata: { managedFields } }) {
     if (!managedFields?.some(({ manager }) => manager === 'story')) throw new Error('nobody has written it');
   },
+  /** It has a role while the note has no data. */
+  async 'suspends-role'({ metadata: { name }, data }) {
+    const exists = (await call('GET', `${ROLES}/${name}`)) !== undefined;
+    if (exists && data !== undefined) await call('DELETE', `${ROLES}/${name}`);
+    if (!exists && data === undefined) await call('POST', ROLES, { metadata: { name } });
+  },
+  'creates-blindly': ({ metadata: { name } }) => call('POST', ROLES, { metadata: { name: `role-of-${name}` } }),
+  'writes-guarded': ({ metadata: { name } }) => annotate(name, { guarded: 'yes' }),
   async 'needs-limit'({ data }) {
     if (data?.b === 'refused') throw new Error('the webhook lets no such note in');
   },
@@ -206,6 +214,7 @@ async function wakeOf({ object, type }) {
   const name = object.metadata.labels?.note;
   if (HABIT === 'writes-in-handler' && type === 'ADDED')
     await annotate(name, { handled: 'yes' }).catch(() => undefined);
+  if (object.kind === 'ClusterRole') return object.metadata.name === 'a' ? [{ namespace: 'default', name: 'a' }] : [];
   if (object.kind === 'ConfigMap')
     return object.metadata.name === 'filtered' ? [] : [{ namespace: 'default', name: object.metadata.name }];
   expected.delete(name);
@@ -213,21 +222,32 @@ async function wakeOf({ object, type }) {
 }
 
 await exchange();
-const isMapping = ['maps', 'maps-nothing', 'expects', 'filters', 'writes-in-handler'].includes(HABIT);
+const isMapping = ['maps', 'maps-nothing', 'expects', 'filters', 'writes-in-handler', 'suspends-role'].includes(HABIT);
 const watched = {
   deaf: [],
   filters: [SECRET, CONFIG_MAP],
+  'suspends-role': [SECRET, { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'ClusterRole' }],
   'stamps-template': [SECRET, { apiVersion: 'apps/v1', kind: 'StatefulSet' }],
 }[HABIT] ?? [SECRET];
 const mutates = HABIT === 'needs-default' ? [CONFIG_MAP] : [];
-const validates = HABIT === 'needs-limit' ? [CONFIG_MAP] : [];
+const validates = ['needs-limit', 'writes-guarded'].includes(HABIT) ? [CONFIG_MAP] : [];
 /** It refuses one value, and a second edit while the Secret is missing. */
-async function validate({ validate: { data, metadata }, old }) {
+async function validate({ validate: { data, metadata }, old, request: { userInfo } }) {
+  const isOperator = userInfo.groups?.includes('system:serviceaccounts:notes');
+  if (HABIT === 'writes-guarded')
+    return isOperator === (metadata.annotations?.guarded !== undefined) ? {} : { error: 'not yours' };
   const isBusy = old !== undefined && (await call('GET', `${SECRETS}/${metadata.name}`)) === undefined;
   return data?.b === 'refused' || isBusy ? { error: 'not now' } : {};
 }
 
-let asked = await exchange({ for: CONFIG_MAP, mutates, validates, [isMapping ? 'watches' : 'owns']: watched });
+const serviceAccount = process.env.ACCOUNT && { namespace: process.env.ACCOUNT, name: 'operator' };
+let asked = await exchange({
+  for: CONFIG_MAP,
+  serviceAccount,
+  mutates,
+  validates,
+  [isMapping ? 'watches' : 'owns']: watched,
+});
 for (;;) {
   while (asked.admit) asked = await exchange({ done: { patch: [{ op: 'add', path: '/data', value: { size: '1' } }] } });
   while (asked.validate) asked = await exchange({ done: await validate(asked).catch(() => ({})) });

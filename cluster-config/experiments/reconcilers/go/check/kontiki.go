@@ -77,6 +77,7 @@ type Checker struct {
 	idle        []string // the parts of the operator that do not run here
 
 	cachesUnstructured bool
+	serviceAccount     map[string]string
 }
 
 type checkedController struct {
@@ -139,6 +140,12 @@ func (c *Checker) Uncached(objects ...client.Object) *Checker {
 // CacheUnstructured lets Client read unstructured objects from caches too, as Unstructured does in a manager's options.
 func (c *Checker) CacheUnstructured() *Checker {
 	c.cachesUnstructured = true
+	return c
+}
+
+// ServiceAccount names the account as which webhooks see the operator's own writes. By default it is that of config/default.
+func (c *Checker) ServiceAccount(namespace, name string) *Checker {
+	c.serviceAccount = map[string]string{"namespace": namespace, "name": name}
 	return c
 }
 
@@ -212,13 +219,17 @@ func (c *Checker) hello() map[string]any {
 	// Kontiki starts many more processes, and `go run` would look at all sources each time.
 	program, err := os.Executable()
 	must(err)
+	if c.serviceAccount == nil {
+		c.ServiceAccount(declaredServiceAccount())
+	}
 	return map[string]any{
-		"controllers": controllers,
-		"watches":     watches,
-		"mutates":     c.listWebhooks("mutate"),
-		"validates":   c.listWebhooks("validate"),
-		"idle":        append([]string{}, c.idle...),
-		"again":       append([]string{program}, os.Args[1:]...),
+		"serviceAccount": c.serviceAccount,
+		"controllers":    controllers,
+		"watches":        watches,
+		"mutates":        c.listWebhooks("mutate"),
+		"validates":      c.listWebhooks("validate"),
+		"idle":           append([]string{}, c.idle...),
+		"again":          append([]string{program}, os.Args[1:]...),
 	}
 }
 
@@ -605,6 +616,14 @@ func declaredWebhooks() (all []declaredWebhook) {
 		}
 	}
 	return all
+}
+
+func declaredServiceAccount() (namespace, name string) {
+	var kustomization struct{ Namespace, NamePrefix string }
+	if text, err := os.ReadFile("../config/default/kustomization.yaml"); err == nil {
+		must(yaml.Unmarshal(text, &kustomization))
+	}
+	return cmp.Or(kustomization.Namespace, "system"), kustomization.NamePrefix + "controller-manager"
 }
 
 func (c *Checker) webhookAt(path string) http.Handler {
