@@ -18,8 +18,8 @@ import { searchControlGraph, searchGraphForEntries } from './entry-graph.ts';
 export type SearchDepth = 'usual' | 'time' | 'all' | number;
 
 export const USUAL_DEVIATIONS = 2;
-/** There is no pass without the first level, so it gets this many times the default time. */
-const FIRST_LEVEL_SHARE = 5;
+/** There is no pass without the first level, so it gets this many times the default time. Live runs share no steps. */
+const FIRST_LEVEL_SHARE = { usual: 5, live: 30 };
 /** A further level is cheap if it has at most this many runs. */
 const CHEAP_RUNS_MAX = 10_000;
 /** The full search is tried unasked up to this many states, if the runs with one deviation have had at most that many. */
@@ -96,7 +96,7 @@ class LevelSearch {
     const { depth, restart } = this.#options;
     const runs = this.#runs;
     await this.#confirm(CONFIRMED_RUNS);
-    await this.#playUpTo(1, depth === 'usual' ? FIRST_LEVEL_SHARE : 1);
+    await this.#playUpTo(1, depth === 'usual' ? FIRST_LEVEL_SHARE[restart === undefined ? 'usual' : 'live'] : 1);
     if (runs.level < 1) return runs.finding;
     if (typeof depth === 'number') await this.#playUpTo(depth);
     // No two runs share a step in live processes, so a second level would never fit into the usual time.
