@@ -71,7 +71,7 @@ export class EndComparison {
    * An update is lost if a field still has its value from before a step, although its end does not depend on timing. That is
    * shown if the hastiest user gets the calm run's value too, or if that value is one which the user has written.
    */
-  listDifferences(state: StateDraft): (EndDifference & { isLostUpdate: boolean })[] {
+  listDifferences(state: StateDraft): (EndDifference & { isLostUpdate: boolean; ignoredStep: number | undefined })[] {
     const { told, reconcilerFault } = state.history.facts;
     const objects = this.#comparedObjectsOf(state);
     const differences = this.#compare(told, objects, reconcilerFault);
@@ -85,8 +85,29 @@ export class EndComparison {
         keptFrom !== undefined &&
         (agreesOn(one, this.#hasty.get(told) ?? []) ||
           this.#setup.story.steps.slice(keptFrom, told).flatMap(listTellingValues).some(isUsers));
-      return { ...one, isLostUpdate };
+      const ignoredStep = isLostUpdate ? undefined : this.#findIgnoredStep(one, state);
+      return { ...one, isLostUpdate: isLostUpdate || ignoredStep !== undefined, ignoredStep };
     });
+  }
+
+  /**
+   * Returns the number of an edit that the calm run has lost: its value is in this field of an object of the reconciler's, and
+   * in none of them there. A field that is kept on purpose, such as a selector, has a neighbour that follows the edit.
+   */
+  #findIgnoredStep({ object, field, found }: EndDifference, state: StateDraft): number | undefined {
+    const { told } = state.history.facts;
+    const calm = this.calmStateAt(told)!;
+    const { made } = calm.reconciler!;
+    const isMade = made.some(({ slot }) => slot.title === object.replace(/\/.*\//, '/'));
+    if (!isMade || field === 'count' || field.startsWith('status')) return undefined;
+    const at = this.#setup.story.steps.slice(0, told).findLastIndex((step) => listEditedValues(step).includes(found));
+    if (at === -1) return undefined;
+    const word = new RegExp(`(?<![\\w.])${RegExp.escape(found)}(?![\\w.])`);
+    const hasArrived = made.some(({ slot }) => {
+      const { metadata: { labels, annotations } = {}, ...rest } = calm.stored(slot)!.object;
+      return listLeaves([labels, annotations, { ...rest, status: undefined }]).some((leaf) => word.test(String(leaf)));
+    });
+    return hasArrived ? undefined : at + 1;
   }
 
   #compare(told: number, objects: readonly KubeObject[], fault: OperatorFault | undefined): EndDifference[] {
@@ -140,11 +161,18 @@ export function withoutIdleConditions(differences: readonly EndDifference[]): En
 const agreesOn = ({ object, field }: EndDifference, differences: readonly EndDifference[]): boolean =>
   !differences.some((one) => one.object === object && (one.field === field || one.field === 'count'));
 
+const listLeaves = (value: unknown): unknown[] =>
+  typeof value === 'object' && value !== null ? Object.values(value).flatMap(listLeaves) : [value];
+
+function listEditedValues(step: StoryStep): string[] {
+  if (step.do === 'image') return [step.to];
+  const leaves = step.do === 'patch' ? listLeaves(JSON.parse(step.patch)) : [];
+  return leaves.flatMap((leaf) => (typeof leaf === 'string' || typeof leaf === 'number' ? String(leaf) : []));
+}
+
 function listTellingValues(step: StoryStep): string[] {
-  const listTexts = (value: unknown): string[] => {
-    if (typeof value === 'string') return TELLING_VALUE.test(value) ? [value] : [];
-    return typeof value === 'object' && value !== null ? Object.values(value).flatMap(listTexts) : [];
-  };
+  const listTexts = (value: unknown): string[] =>
+    listLeaves(value).filter((leaf) => typeof leaf === 'string' && TELLING_VALUE.test(leaf)) as string[];
   if (step.do === 'image') return [step.to];
   if (step.do === 'patch') return listTexts(JSON.parse(step.patch));
   return step.do === 'apply' ? step.objects.flatMap((one) => listTexts((one as { spec?: unknown }).spec)) : [];

@@ -190,14 +190,15 @@ export class ReconcilerGuarantees {
     const differences = this.ends
       .listDifferences(state)
       .toSorted((a, b) => isTime(a) - isTime(b))
-      .map(({ object, field, isLostUpdate, ...values }): StoryAnswer => {
+      .map(({ object, field, isLostUpdate, ignoredStep, ...values }): StoryAnswer => {
         const { expected, found } = shortenDifferentValues(values);
         const what = field === 'count' ? `there are ${found} of ${object}` : `${object} has ${field} ${found}`;
+        const ignored = ignoredStep === undefined ? '' : `: step ${ignoredStep} has an effect only if it comes early`;
         const subject = `${field} of ${object}`;
         return {
           rule: 'sameEnd',
           subject,
-          answer: broken(`${what}, and in a calm run ${expected}`),
+          answer: broken(`${what}, and in a calm run ${expected}${ignored}`),
           about: { object: object.replace(/\/.*\//, '/'), difference: `${subject} ${values.found}`, isLostUpdate },
         };
       });

@@ -41,6 +41,16 @@ for (const [search, flags] of Object.entries({ 'whole runs': ['--deviations', '2
   });
 }
 
+test.serial('an edit that only an early user gets is lost, unless another field follows it', async (t) => {
+  const run = async (env: object) =>
+    (await briefLab('run', fileOf('never-updates', [CREATE, EDIT], [], env), '--deviations', '1')).text;
+  t.regex(
+    await run({}),
+    /^✘ .*ClusterRole\/a has \S+first 1, and in a calm run none: step 2 has an effect only if it comes early/,
+  );
+  t.regex(await run({ FOLLOWS: 'now' }), /^✔ [^]*! if the user acts early: ClusterRole\/a has \S+first 1/);
+});
+
 test.serial('to delete again what a late create has brought back is no finding', async (t) => {
   const { text } = await briefLab(
     'run',

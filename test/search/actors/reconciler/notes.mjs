@@ -170,6 +170,14 @@ const BEFORE_SECRET = {
     if (exists && data !== undefined) await call('DELETE', `${ROLES}/${name}`);
     if (!exists && data === undefined) await call('POST', ROLES, { metadata: { name } });
   },
+  /** It copies the note into its role only when it creates that. $FOLLOWS names a label that it keeps up to date. */
+  async 'never-updates'({ metadata: { name }, data }) {
+    const value = data?.b ?? 'none';
+    if ((await call('GET', `${ROLES}/${name}`)) === undefined)
+      await call('POST', ROLES, { metadata: { name, labels: { first: value } } });
+    if (process.env.FOLLOWS)
+      await call('PATCH', `${ROLES}/${name}`, { metadata: { labels: { [process.env.FOLLOWS]: value } } });
+  },
   'creates-blindly': ({ metadata: { name } }) => call('POST', ROLES, { metadata: { name: `role-of-${name}` } }),
   'writes-guarded': ({ metadata: { name } }) => annotate(name, { guarded: 'yes' }),
   async 'needs-limit'({ data }) {
