@@ -118,9 +118,20 @@ function sampleOf(calls: readonly ReconcilerCall[], size: number): readonly Reco
 
 /** The text of an error may have an address in memory, and the objects to wake may come out of a map in any order. */
 function comparablePartOf(message: ReconcilerMessage): unknown {
+  if ('method' in message && message.contentType === 'application/json-patch+json')
+    return { ...message, body: inSteadyOrder(message.body) };
   if (!('done' in message)) return message;
   const { error, requeue = error !== undefined, wake = [] } = message.done;
   return { fails: error !== undefined, requeue, wake: wake.map(sortedJson).sort() };
+}
+
+/** Sorts the operations of a JSON patch, which may come out of a map, if each has a field of its own. */
+function inSteadyOrder(patch: unknown): unknown {
+  if (!Array.isArray(patch) || !patch.every(isRecord)) return patch;
+  const paths = patch.map(({ path, from }) => (from === undefined ? `${String(path)}/` : '/'));
+  const matters = (path: string, at: number): boolean =>
+    /\/(?:\d+|-)\/$/.test(path) || paths.some((other, otherAt) => otherAt !== at && other.startsWith(path));
+  return paths.some(matters) ? patch : patch.map(sortedJson).sort();
 }
 
 function requireSameMessage(

@@ -51,6 +51,13 @@ test.serial('an edit that only an early user gets is lost, unless another field 
   t.regex(await run({ FOLLOWS: 'now' }), /^✔ [^]*! if the user acts early: ClusterRole\/a has \S+first 1/);
 });
 
+test.serial("the order of a patch's operations needs live processes only if it can matter", async (t) => {
+  const create = { apply: { ...CREATE.apply, metadata: { name: 'a', labels: { own: 'x' } } } };
+  const run = async (env: object) => (await briefLab('run', fileOf('shuffles-patch', [create], ['kill'], env))).text;
+  t.regex(await run({}), /^✔ (?![^]*live process)/);
+  t.regex(await run({ SAME_FIELD: 'same' }), /live process/);
+});
+
 test.serial('to delete again what a late create has brought back is no finding', async (t) => {
   const { text } = await briefLab(
     'run',

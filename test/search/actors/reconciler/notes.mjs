@@ -10,6 +10,7 @@ const SECRETS = '/api/v1/namespaces/default/secrets';
 const SETS = '/apis/apps/v1/namespaces/default/statefulsets';
 const ROLES = '/apis/rbac.authorization.k8s.io/v1/clusterroles';
 const lines = createInterface(process.stdin)[Symbol.asyncIterator]();
+let patchCount = 0;
 const remembered = new Set();
 /** The notes whose Secret it has created, and not seen yet. */
 const expected = new Set();
@@ -177,6 +178,22 @@ const BEFORE_SECRET = {
       await call('POST', ROLES, { metadata: { name, labels: { first: value } } });
     if (process.env.FOLLOWS)
       await call('PATCH', `${ROLES}/${name}`, { metadata: { labels: { [process.env.FOLLOWS]: value } } });
+  },
+  /** The order of its operations differs from call to call. With $SAME_FIELD, it decides the result. */
+  'shuffles-patch'({ metadata: { name, labels } }) {
+    const operations = ['a', 'b'].map((value) => ({
+      op: 'add',
+      path: `/metadata/labels/${process.env.SAME_FIELD ?? value}`,
+      value,
+    }));
+    if (labels.a ?? labels.same) return undefined;
+    patchCount += 1;
+    return call(
+      'PATCH',
+      `${MAPS}/${name}`,
+      patchCount % 2 ? operations : operations.toReversed(),
+      'application/json-patch+json',
+    );
   },
   'creates-blindly': ({ metadata: { name } }) => call('POST', ROLES, { metadata: { name: `role-of-${name}` } }),
   'writes-guarded': ({ metadata: { name } }) => annotate(name, { guarded: 'yes' }),
