@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { boxImage } from '#test/support/box-image.ts';
 import { hasDockerd } from '#test/support/dockerd.ts';
-import { kubectlPath, MAIN } from '#test/support/lab.ts';
+import { kubectlPath, MAIN, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { hasSecondKernel, runInSecondKernel } from '#test/support/second-kernel.ts';
 
@@ -56,3 +56,24 @@ for (const runtime of ['docker', 'containerd'])
     const { node } = JSON.parse(read('summary.json')) as { node: { memory: { workingSetBytes: number } } };
     t.true(node.memory.workingSetBytes > workingSet && node.memory.workingSetBytes < 2048 * MIB);
   });
+
+each(
+  'with the nodes in a container on cgroups v2, pressure uses processor time, and memory ends the application',
+  async (t) => {
+    t.timeout(RUN_MS_MAX + 60_000);
+    const command = [join(import.meta.dirname, 'pressure-in-container.sh'), process.execPath, PROJECT];
+    const { output } = await runInSecondKernel(t, {
+      command,
+      files: { 'box.tar': await boxImage() },
+      timeoutMs: RUN_MS_MAX,
+    });
+    const result = JSON.parse(/^result (.*)/m.exec(output)?.[1] ?? '{}') as {
+      cpu?: { count: number };
+      memory?: { remark: string };
+      problems?: object[];
+    };
+    t.deepEqual(result.problems, [], output);
+    t.true((result.cpu?.count ?? 0) > 0);
+    t.regex(result.memory?.remark ?? '', /OOM-killed/);
+  },
+);
