@@ -83,6 +83,14 @@ function createQueues(nowMs: () => number): (workload: ModelWorkload) => number 
   };
 }
 
+const readyPodOf = (name: string, restarts = 0) => ({
+  name,
+  namespace,
+  isReady: true,
+  containerIds: [String(restarts)],
+  restarts,
+});
+
 function siteTestbed(site: readonly ModelWorkload[], clock: ReturnType<typeof byHand>['clock']) {
   let patch: readonly KubeObject[] = [];
   const injected: string[] = [];
@@ -163,16 +171,7 @@ function siteTestbed(site: readonly ModelWorkload[], clock: ReturnType<typeof by
       return Promise.resolve(Object.fromEntries(counts));
     },
     workloads: () => Promise.resolve(workloadsOf(site.map(current))),
-    podsOf: (target) =>
-      Promise.resolve(
-        namesOf(target).map((name) => ({
-          name,
-          namespace,
-          isReady: true,
-          containerIds: [String(restarts.get(name))],
-          restarts: restarts.get(name) ?? 0,
-        })),
-      ),
+    podsOf: (target) => Promise.resolve(namesOf(target).map((name) => readyPodOf(name, restarts.get(name)))),
     inject(order) {
       const { kind, target, for: time = '1s' } = order as { kind: string; target: string; for?: string };
       injected.push(`${kind} ${target}`);
