@@ -96,8 +96,9 @@ function wholePodStatus(pod: Pod, state: PretendedState, { podIp, nowMs }: { pod
 }
 
 /** A Pod of no Job that has a port or a probe is a server, whatever its restart policy. Some operators restart theirs themselves. */
-export const isServerPod = (pod: Pod): boolean =>
-  controllerOf(pod)?.kind !== 'Job' &&
+export const isServerPod = (pod: Pod): boolean => controllerOf(pod)?.kind !== 'Job' && hasPortOrProbe(pod);
+
+export const hasPortOrProbe = (pod: Pod): boolean =>
   (pod.spec?.containers ?? []).some((one) => (one.ports ?? one.readinessProbe ?? one.livenessProbe) !== undefined);
 
 export const hasChangedImage = ({ spec, status }: Pod): boolean =>

@@ -45,7 +45,7 @@ import type { ReadFootprints } from './reduction/footprints.ts';
 import { isStoryReducible, ReducedStoryGraph, STORY_REDUCTIONS, type StoryReduction } from './reduction/reduction.ts';
 import { StoryScheduler } from './scheduler.ts';
 import { type ActorsState, keyOfActorsState, StateDraft, type StepEvent } from './state.ts';
-import type { ActorStep, PossibleStep } from './steps.ts';
+import { type ActorStep, type PossibleStep, removeWaitingSteps } from './steps.ts';
 import { StoryStore } from './store.ts';
 import { type ActorStory, describeUserStep, storyFault } from './story.ts';
 import { StorySurroundings } from './surroundings.ts';
@@ -377,6 +377,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     this.#surroundings.addSteps(draft, steps);
     this.#user.drain.addSteps(draft, steps);
     this.#own?.reconciler.addSteps(draft, steps, order?.slow);
+    if (this.#own !== undefined) removeWaitingSteps(steps);
     if (this.#writesBudgetsLast) deferBudgetSteps(steps);
     const isQuiet = steps.every(({ process }) => process === undefined);
     // A timer may wake the actor in the end, but that can take minutes, and hides a handler that misses a change.

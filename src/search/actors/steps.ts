@@ -54,6 +54,8 @@ export const isSameActorStep = (a: ActorStep, b: ActorStep): boolean =>
   a.do === b.do && a.of === b.of && a.nth === b.nth;
 
 export interface PossibleStep {
+  /** It is possible only when no process has a step without this mark. */
+  readonly waitsForOthers?: true;
   readonly step: ActorStep;
   /** See `SimGraphEdge.process`. Faults and the user's steps have none: a run must end well without them too. */
   readonly process: number | undefined;
@@ -76,3 +78,9 @@ export const RECONCILER_PROCESSES = {
   firstObject: 2 ** 25,
   firstLoop: 2 ** 26,
 };
+
+export function removeWaitingSteps(steps: PossibleStep[]): void {
+  if (!steps.some(({ waitsForOthers }) => waitsForOthers)) return;
+  const others = steps.filter(({ waitsForOthers }) => waitsForOthers === undefined);
+  if (others.some(({ process }) => process !== undefined)) steps.splice(0, steps.length, ...others);
+}

@@ -18,6 +18,7 @@ import { noteExcuse } from './excuses.ts';
 import {
   areReadinessGatesOpen,
   hasChangedImage,
+  hasPortOrProbe,
   isServerPod,
   type KubeletEvent,
   type KubeletMachines,
@@ -140,7 +141,11 @@ export class StorySurroundings {
     if (hasReconciler && hasChangedImage(pod)) return add('start', ['start']);
     if (!container.ready) return;
     if (isPodReady(pod) !== areReadinessGatesOpen(pod)) return add('start', ['start']);
-    if (pod.spec?.restartPolicy !== 'Always' && !(hasReconciler && isServerPod(pod))) add('finish', ['finish']);
+    if (pod.spec?.restartPolicy !== 'Always' && !(hasReconciler && isServerPod(pod))) {
+      add('finish', ['finish']);
+      // A Job's Pod that listens may wait for a word from its operator, and so ends no sooner than that has seen it run.
+      if (hasReconciler && hasPortOrProbe(pod)) steps.push({ ...steps.pop()!, waitsForOthers: true });
+    }
     if (faults.crashes < this.#story.faults.crashes) add('crash', ['crash'], 'crashes');
     if (faults.lostPods < this.#story.faults.lostPods) add('lose-pod', ['stop', 'remove'], 'lostPods');
   }

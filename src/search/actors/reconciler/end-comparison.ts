@@ -1,6 +1,7 @@
 /** Compares the objects of a state at rest with those of the calm runs after the same steps of the user. */
 import type { KubeObject } from '#src/api/object.ts';
 import { SELECTED_NODE_ANNOTATION } from '#src/api/volume-binding.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import type { OperatorFault } from '#src/sim/story/operator-faults.ts';
 import { manifestsOfStory, type StoryStep, titleOfObject } from '#src/sim/story/steps.ts';
 import type { ServiceAllocations } from '../service-allocations.ts';
@@ -127,7 +128,7 @@ export class EndComparison {
           status?: unknown;
           spec?: { nodeName?: string; ports?: { nodePort?: number }[] };
         };
-        if (slot.resource.custom !== undefined) return copy;
+        if (slot.resource.custom !== undefined) return withoutWordsOfConditions(copy);
         if (!watches.primaries.includes(slot.resource) || slot.resource.group === 'apps') delete copy.status;
         delete copy.spec?.nodeName;
         // A cluster draws these at random. Here they follow the order of the ports, which may be that of a map.
@@ -155,6 +156,16 @@ export function withoutIdleConditions(differences: readonly EndDifference[]): En
   return differences.filter(
     (one) => !idle.some(({ object, condition }) => one.object === object && one.field.startsWith(condition)),
   );
+}
+
+/** A condition's message tells how it came about, as "created" or "updated" does. So does the reason of one that holds. */
+export function withoutWordsOfConditions<T extends { status?: unknown }>(object: T): T {
+  const { conditions } = (object.status ?? {}) as { conditions?: unknown };
+  for (const condition of Array.isArray(conditions) ? conditions.filter(isRecord) : []) {
+    delete condition['message'];
+    if (condition['status'] === 'True') delete condition['reason'];
+  }
+  return object;
 }
 
 /** If the number of objects differs, their fields were not compared. */

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { endComparerOf } from '#src/lab/exhaustive/reconciler.ts';
-import { withoutIdleConditions } from '#src/search/actors/reconciler/end-comparison.ts';
+import { withoutIdleConditions, withoutWordsOfConditions } from '#src/search/actors/reconciler/end-comparison.ts';
 import type { ActorStory } from '#src/search/actors/story.ts';
 
 const thingWith = (...conditions: object[]) => [
@@ -22,4 +22,15 @@ test('a condition that is false is the same as none, unless it says whether the 
   t.deepEqual(differs('Progressing', 'False'), [false, false]);
   t.deepEqual(differs('Degraded', 'True'), [true, true]);
   t.deepEqual(differs('Ready', 'False'), [true, true]);
+});
+
+test('the words of a condition are not compared, except the reason why it does not hold', (t) => {
+  const [thing] = thingWith(
+    { type: 'A', status: 'True', reason: 'Created', message: 'a' },
+    { type: 'B', status: 'False', reason: 'Stuck', message: 'b' },
+  );
+  t.deepEqual(withoutWordsOfConditions(thing!).status.conditions.slice(1), [
+    { type: 'A', status: 'True' },
+    { type: 'B', status: 'False', reason: 'Stuck' },
+  ]);
 });

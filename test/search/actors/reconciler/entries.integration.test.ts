@@ -58,6 +58,13 @@ test.serial("the order of a patch's operations needs live processes only if it c
   t.regex(await run({ SAME_FIELD: 'same' }), /live process/);
 });
 
+test.serial("a Job's Pod that listens runs until the operator has seen it, and another may be missed", async (t) => {
+  const run = async (PORT: string) =>
+    (await briefLab('run', fileOf('starts-runner', [CREATE], [], { PORT }), '--deviations', '1')).text;
+  t.regex(await run('80'), /^✔ /);
+  t.regex(await run(''), /^✘ .*started \(absent\)/);
+});
+
 test.serial('to delete again what a late create has brought back is no finding', async (t) => {
   const { text } = await briefLab(
     'run',

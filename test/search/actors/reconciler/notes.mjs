@@ -195,6 +195,16 @@ const BEFORE_SECRET = {
       'application/json-patch+json',
     );
   },
+  /** It polls until it has seen its Job's Pod run. With $PORT, that Pod listens. */
+  async 'starts-runner'({ metadata: { name, annotations } }) {
+    const jobs = '/apis/batch/v1/namespaces/default/jobs';
+    const ports = process.env.PORT ? [{ containerPort: Number(process.env.PORT) }] : undefined;
+    const spec = { template: { spec: { restartPolicy: 'Never', containers: [{ name, image: 'a', ports }] } } };
+    if ((await call('GET', `${jobs}/${name}`)) === undefined) await call('POST', jobs, { metadata: { name }, spec });
+    const { items } = await call('GET', '/api/v1/namespaces/default/pods');
+    if (items.some(({ status }) => status.phase === 'Running')) await annotate(name, { started: 'yes' });
+    return annotations?.started === undefined;
+  },
   'creates-blindly': ({ metadata: { name } }) => call('POST', ROLES, { metadata: { name: `role-of-${name}` } }),
   'writes-guarded': ({ metadata: { name } }) => annotate(name, { guarded: 'yes' }),
   async 'needs-limit'({ data }) {
