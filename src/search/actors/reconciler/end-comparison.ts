@@ -1,9 +1,12 @@
 /** Compares the objects of a state at rest with those of the calm runs after the same steps of the user. */
 import type { KubeObject } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { SELECTED_NODE_ANNOTATION } from '#src/api/volume-binding.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { OperatorFault } from '#src/sim/story/operator-faults.ts';
 import { manifestsOfStory, type StoryStep, titleOfObject } from '#src/sim/story/steps.ts';
+import { POD_LANE } from '../objects.ts';
 import type { ServiceAllocations } from '../service-allocations.ts';
 import type { StateDraft } from '../state.ts';
 import type { ActorStory } from '../story.ts';
@@ -92,15 +95,25 @@ export class EndComparison {
   }
 
   /**
-   * Returns the number of an edit that the calm run has lost: its value is in this field of an object of the reconciler's, and
-   * in none of them there. A field that is kept on purpose, such as a selector, has a neighbour that follows the edit.
+   * Returns the number of an edit that the calm run has lost. It shows in this field of an object of the reconciler's, and in
+   * none of them there. A field that is kept on purpose, such as a selector, has a neighbour that follows the edit.
    */
-  #findIgnoredStep({ object, field, found }: EndDifference, state: StateDraft): number | undefined {
+  #findIgnoredStep(difference: EndDifference, state: StateDraft): number | undefined {
+    const { object, field, found } = difference;
     const { told } = state.history.facts;
     const calm = this.calmStateAt(told)!;
     const { made } = calm.reconciler!;
-    const isMade = made.some(({ slot }) => slot.title === object.replace(/\/.*\//, '/'));
-    if (!isMade || field === 'count' || field.startsWith('status')) return undefined;
+    const isMade = (title: string): boolean => made.some(({ slot }) => slot.title === title.replace(/\/.*\//, '/'));
+    if (!isMade(object) || field === 'count' || field.startsWith('status')) return undefined;
+    // An edit of work that has finished rightly changes nothing.
+    if (calm.lanes[POD_LANE]!.store.versions.some((pod) => isPodTerminal(pod.object as Pod))) return undefined;
+    const isOfLastEdit =
+      isPlainEdit(this.#setup.story.steps[told - 1]) &&
+      !agreesOn(difference, this.#hasty.get(told) ?? []) &&
+      agreesOn(difference, this.#hasty.get(told - 1) ?? []);
+    const hasChanged = (one: EndDifference): boolean => one.field === 'count' || isMade(one.object);
+    if (isOfLastEdit && !this.#compare(told - 1, this.#comparedObjectsOf(calm), undefined).some(hasChanged))
+      return told;
     const at = this.#setup.story.steps.slice(0, told).findLastIndex((step) => listEditedValues(step).includes(found));
     if (at === -1) return undefined;
     const word = new RegExp(`(?<![\\w.])${RegExp.escape(found)}(?![\\w.])`);
@@ -174,6 +187,10 @@ const agreesOn = ({ object, field }: EndDifference, differences: readonly EndDif
 
 const listLeaves = (value: unknown): unknown[] =>
   typeof value === 'object' && value !== null ? Object.values(value).flatMap(listLeaves) : [value];
+
+/** A switch such as `paused` rightly does nothing to finished work, and stops that which is under way. */
+const isPlainEdit = (step: StoryStep | undefined): boolean =>
+  step?.do === 'patch' && !listLeaves(JSON.parse(step.patch)).some((leaf) => /^(?:true|false)$/i.test(String(leaf)));
 
 function listEditedValues(step: StoryStep): string[] {
   if (step.do === 'image') return [step.to];

@@ -48,6 +48,15 @@ test.serial('an edit that only an early user gets is lost, unless another field 
     await run({}),
     /^✘ .*ClusterRole\/a has \S+first 1, and in a calm run none: step 2 has an effect only if it comes early/,
   );
+  t.regex(
+    await run({ PREFIX: 'x' }),
+    /^✘ .*first x1, and in a calm run xnone: step 2/,
+    'also one that is derived from the edit',
+  );
+  const withSwitch = fileOf('never-updates', [CREATE, { ...EDIT, with: { data: { b: 'true' } } }], [], { PREFIX: 'x' });
+  t.regex((await briefLab('run', withSwitch, '--deviations', '1')).text, /^✔ /, 'not a switch');
+  const withJob = fileOf('never-updates,starts-runner', [CREATE, EDIT], [], { PORT: '80' });
+  t.regex((await briefLab('run', withJob, '--deviations', '1')).text, /^✔ /, 'not once its work has finished');
   t.regex(await run({ FOLLOWS: 'now' }), /^✔ [^]*! if the user acts early: ClusterRole\/a has \S+first 1/);
 });
 

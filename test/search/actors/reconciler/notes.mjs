@@ -173,7 +173,7 @@ const BEFORE_SECRET = {
   },
   /** It copies the note into its role only when it creates that. $FOLLOWS names a label that it keeps up to date. */
   async 'never-updates'({ metadata: { name }, data }) {
-    const value = data?.b ?? 'none';
+    const value = `${process.env.PREFIX ?? ''}${data?.b ?? 'none'}`;
     if ((await call('GET', `${ROLES}/${name}`)) === undefined)
       await call('POST', ROLES, { metadata: { name, labels: { first: value } } });
     if (process.env.FOLLOWS)
