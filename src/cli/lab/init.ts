@@ -46,6 +46,13 @@ export async function labInitCommand(args: string[]): Promise<number> {
   const [path = `${folder ?? ''}experiment.yaml`] = flags.positionals;
   if (!/\.ya?ml$/.test(path)) throw new UsageError(`'${path}' must end with .yaml`);
   const files = kind === 'reconciler' ? reconcilerFiles(path) : kind ? exampleFiles(kind, path) : ruleFiles(path);
+  const adapter = adapterBeside(path);
+  // The adapter is ours, and changes with Kontiki and with controller-runtime. The other two files are the user's by now.
+  if (kind === 'reconciler' && [...files.keys()].every(existsSync)) {
+    await (await prepareOutputFile(adapter)).write(files.get(adapter)!);
+    console.log(`${adapter} is written again; your other files are unchanged`);
+    return 0;
+  }
   const other = kind ? `--${kind} other/experiment.yaml` : 'other.yaml';
   for (const file of files.keys())
     if (existsSync(file)) throw new UsageError(`${file} already exists; name another file, as in lab init ${other}`);
@@ -71,6 +78,8 @@ function ruleFiles(path: string): Map<string, string> {
   ]);
 }
 
+const adapterBeside = (path: string): string => join(dirname(path), 'kontiki.go');
+
 function reconcilerFiles(path: string): Map<string, string> {
   const textOf = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
   const goMod = textOf('go.mod');
@@ -82,7 +91,7 @@ function reconcilerFiles(path: string): Map<string, string> {
     [path, starterReconcilerExperiment(definitionsFolderFor(textOf('config/crd/kustomization.yaml')))],
     [join(dirname(path), 'main.go'), starterReconcilerMain(goModule, layout)],
     [
-      join(dirname(path), 'kontiki.go'),
+      adapterBeside(path),
       adapterForGoModule(readFileSync(new URL('reconcilers/go/check/kontiki.go', EXPERIMENTS), 'utf8'), goMod),
     ],
   ]);

@@ -134,7 +134,7 @@ export class ReconcilerGuarantees {
     const { changed } = worker.rehearse(state, task, { reversesLists: true });
     return (
       changed &&
-      `a reconcile of ${task.title} changes ${changed.slot.title} when a cache lists in another order; sort the list`
+      `a reconcile of ${task.title} changes ${changed.slot.title} when a cache lists in another order; sort the list: ${tellChange(changed)}`
     );
   }
 

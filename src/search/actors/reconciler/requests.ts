@@ -93,7 +93,8 @@ export function requestOfMessage(message: ReconcilerMessage, pool: ObjectPool): 
       throw lacks(`every version of ${resource.kind} but ${resource.version}`);
     if (!resource.verbs.includes('watch')) throw lacks(`the kind ${resource.kind}`);
     if (!SUBRESOURCES.includes(route.subresource)) throw lacks(`the subresource ${route.subresource}`);
-    if (query.has('watch') || route.legacyWatch) throw lacks('watches within a reconcile');
+    if (query.has('watch') || route.legacyWatch)
+      throw lacks('watches that the operator starts by itself (a controller with Watches can take their place)');
     const call = { ...message, route, query, resource };
     if (message.method === 'GET') return readOf(call, pool);
     if (resource.custom === undefined && ADDING_KINDS.test(resource.kind))
