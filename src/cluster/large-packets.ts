@@ -2,6 +2,7 @@
  * Notices a link that carries small packets and drops large ones, as a switch port with a wrong MTU does. Pings, connection
  * attempts and short log entries all pass it, so whatever must notice it sends padding.
  */
+import { isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 
@@ -9,7 +10,7 @@ import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 export const FULL_PACKET_BYTES = 10_000;
 export const PACKET_PADDING = new Uint8Array(FULL_PACKET_BYTES);
 
-/** Every server since 0.8.0 answers this at once, and ignores the payload. */
+/** A server answers this at once, and ignores the payload. */
 export const HEARD_PEERS_RPC = 'cluster.hears';
 const ANSWER_MS = 2000;
 
@@ -21,9 +22,12 @@ export function reachesVoterWithLargePackets(
   const { self, voters } = membership.status();
   const others = voters.filter((voter) => voter !== self);
   if (others.length === 0) return Promise.resolve(true);
-  return Promise.any(
-    others.map((voter) => wire.request(voter, HEARD_PEERS_RPC, PACKET_PADDING, { timeoutMs: ANSWER_MS })),
-  ).then(
+  // The refusal of an earlier release shows just as well that the packets have arrived.
+  const ask = (voter: string): Promise<unknown> =>
+    wire
+      .request(voter, HEARD_PEERS_RPC, PACKET_PADDING, { timeoutMs: ANSWER_MS })
+      .catch((error: unknown) => isFault(error, 'WIRE_NO_METHOD') || Promise.reject(error as Error));
+  return Promise.any(others.map(ask)).then(
     () => true,
     () => false,
   );

@@ -158,5 +158,7 @@ export function adviseOn(workload: ApplicationWorkload, kinds: readonly ClusterF
   if (workload.object.spec?.strategy?.type === 'Recreate' && kinds.includes('rollout'))
     return 'the strategy Recreate stops all Pods first: use RollingUpdate, if two versions may run side by side';
   if (workload.kind === 'daemonset') return 'it has one Pod on each node: raise application.nodes to 2';
+  if (kinds.every((kind) => kind === 'pause' || kind === 'slow-link'))
+    return 'those that call it stay with a frozen Pod, as over one gRPC connection: they need a timeout, and a retry at another Pod, which a headless Service offers';
   return 'the program must finish its open requests after SIGTERM, and those that call it must connect again after an error';
 }

@@ -150,7 +150,8 @@ export class ServerVolumes {
         verdictAgeMs: (node) =>
           badLinkSinceMs.has(node) ? clock.monotonicMs() - badLinkSinceMs.get(node)! : undefined,
         isLost: (node) => machineLossOf(objects.nodes.get(undefined, node)) !== undefined,
-        carriesLargePackets: () => reachesVoterWithLargePackets(replica.members, context.wire),
+        carriesLargePackets: async () =>
+          options.config.movePodsEarly === false || (await reachesVoterWithLargePackets(replica.members, context.wire)),
       }),
       isClaimed: (id) => objects.boundVolumeOf(id) !== undefined,
       isAttached: (id, node) => objects.attachedNodesOf(id).includes(node),

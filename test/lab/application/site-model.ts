@@ -37,6 +37,8 @@ export interface ModelWorkload {
   crashesAtFreeze?: boolean;
   /** During the first deletion of one of its Pods, other programs take the processors, and half of the requests time out. */
   isStarvedOnce?: boolean;
+  /** A Pod that was replaced never gets ready. */
+  cannotRejoin?: boolean;
   /** How long its Pods take to stop. */
   stopMs?: number;
   /** Its first freeze after the blackout meets no request, and every later one stops all its Pods. */
@@ -83,10 +85,10 @@ function createQueues(nowMs: () => number): (workload: ModelWorkload) => number 
   };
 }
 
-const readyPodOf = (name: string, restarts = 0) => ({
+const podStateOf = (name: string, restarts = 0, cannotRejoin = false) => ({
   name,
   namespace,
-  isReady: true,
+  isReady: !cannotRejoin || restarts === 0,
   containerIds: [String(restarts)],
   restarts,
 });
@@ -171,7 +173,8 @@ function siteTestbed(site: readonly ModelWorkload[], clock: ReturnType<typeof by
       return Promise.resolve(Object.fromEntries(counts));
     },
     workloads: () => Promise.resolve(workloadsOf(site.map(current))),
-    podsOf: (target) => Promise.resolve(namesOf(target).map((name) => readyPodOf(name, restarts.get(name)))),
+    podsOf: (target) =>
+      Promise.resolve(namesOf(target).map((name) => podStateOf(name, restarts.get(name), site[0]!.cannotRejoin))),
     inject(order) {
       const { kind, target, for: time = '1s' } = order as { kind: string; target: string; for?: string };
       injected.push(`${kind} ${target}`);

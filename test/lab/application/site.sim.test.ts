@@ -116,6 +116,18 @@ test('a service that does not recover gets advice', async (t) => {
   t.regex(text, /did not recover[^]*to recover from the delete: those that call deployment\/web must connect again/);
 });
 
+test('a member that does not return gets advice of its own, since the visitors are served', async (t) => {
+  const { text } = await playSite([{ ...WELL_MADE, cannotRejoin: true }]);
+  t.regex(text, /did not recover[^]*to recover from the delete: requests succeed, .* on a claim/);
+});
+
+test('callers that stay with a frozen replica are told so', async (t) => {
+  t.regex(
+    (await playSite([{ ...WELL_MADE, isSparedOnce: true }])).text,
+    /deployment\/web: those that call it stay with a frozen Pod/,
+  );
+});
+
 test('an accepted finding gets no fix', async (t) => {
   const { fixes } = await playSite(
     [

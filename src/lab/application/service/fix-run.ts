@@ -18,6 +18,7 @@ export const areFixesWorthTrying = (experiment: ApplicationExperiment, run: Appl
 
 /** A fix is proved by one to three plays of each fault that has failed. */
 const PLAYS_OF_A_PROOF = 2;
+const SERVED_VISITS = 40;
 
 function timeOfOpenFaultsMs(experiment: ApplicationExperiment, run: ApplicationRun): number {
   const open = new Set(listOpenFindings(experiment, run).map(({ fault }) => run.faults[fault]!));
@@ -32,20 +33,19 @@ export function adviseOnMissedRecovery(
   { end, faults, visits = [] }: ApplicationRun,
 ): string[] {
   const last = faults.at(-1);
-  const failed = visits.findLast(({ isOk }) => !isOk);
-  if (
-    visitors === undefined ||
-    end?.outcome !== 'failed' ||
-    last === undefined ||
-    last.recoveredMs !== undefined ||
-    failed === undefined
-  )
-    return [];
+  const latest = visits.findLast(({ isOk }) => !isOk) ?? visits.at(-1);
+  if (visitors === undefined || end?.outcome !== 'failed' || last === undefined || latest === undefined) return [];
+  if (last.recoveredMs !== undefined) return [];
   const { kind, target } = last.entry.request;
-  const needs =
-    failed.latencyMs >= visitors.goal.timeoutMs
+  const stays =
+    latest.latencyMs >= visitors.goal.timeoutMs
       ? 'requests still hang: the programs need timeouts on their connections, and must drop requests whose clients have left'
       : `those that call ${target} must connect again after an error, and what it keeps must be on a claim, or be set up again by each new Pod`;
+  // The visitors may be well while a member does not return, or while a share of them fails.
+  const isServed = visits.slice(-SERVED_VISITS).every(({ isOk }) => isOk);
+  const needs = isServed
+    ? `requests succeed, but ${target} is not as before; if a Pod needs its earlier data to start, put that on a claim`
+    : stays;
   return [`to recover from the ${kind}: ${needs}`, ''];
 }
 

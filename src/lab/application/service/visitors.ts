@@ -19,7 +19,7 @@ const SLOW_MS_MIN = 250;
 /** How long the generator may stay silent beyond the timeout of a request. */
 const SILENCE_MS = 60_000;
 /** How long Pods that are ready may refuse every request. One without a readiness probe may still be loading. */
-const REFUSAL_MS = { ofRequest: 10_000, other: 90_000 };
+const REFUSAL_MS = { ofRequest: 30_000, other: 90_000 };
 
 export class ServiceVisitors {
   /** In the order in which they were due. Those before the baseline are dropped once it is measured. */

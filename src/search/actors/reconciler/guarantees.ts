@@ -193,7 +193,7 @@ export class ReconcilerGuarantees {
       .map(({ object, field, isLostUpdate, ignoredStep, ...values }): StoryAnswer => {
         const { expected, found } = shortenDifferentValues(values);
         const what = field === 'count' ? `there are ${found} of ${object}` : `${object} has ${field} ${found}`;
-        const ignored = ignoredStep === undefined ? '' : `: step ${ignoredStep} has an effect only if it comes early`;
+        const ignored = ignoredStep === undefined ? '' : `, where step ${ignoredStep} has no effect`;
         const subject = `${field} of ${object}`;
         return {
           rule: 'sameEnd',

@@ -44,13 +44,10 @@ for (const [search, flags] of Object.entries({ 'whole runs': ['--deviations', '2
 test.serial('an edit that only an early user gets is lost, unless another field follows it', async (t) => {
   const run = async (env: object) =>
     (await briefLab('run', fileOf('never-updates', [CREATE, EDIT], [], env), '--deviations', '1')).text;
-  t.regex(
-    await run({}),
-    /^✘ .*ClusterRole\/a has \S+first 1, and in a calm run none: step 2 has an effect only if it comes early/,
-  );
+  t.regex(await run({}), /^✘ .*ClusterRole\/a has \S+first 1, and in a calm run none, where step 2 has no effect/);
   t.regex(
     await run({ PREFIX: 'x' }),
-    /^✘ .*first x1, and in a calm run xnone: step 2/,
+    /^✘ .*first x1, and in a calm run xnone, where step 2/,
     'also one that is derived from the edit',
   );
   const withSwitch = fileOf('never-updates', [CREATE, { ...EDIT, with: { data: { b: 'true' } } }], [], { PREFIX: 'x' });

@@ -621,7 +621,7 @@ func declaredWebhooks() (all []declaredWebhook) {
 func declaredServiceAccount() (namespace, name string) {
 	var kustomization struct{ Namespace, NamePrefix string }
 	if text, err := os.ReadFile("../config/default/kustomization.yaml"); err == nil {
-		must(yaml.Unmarshal(text, &kustomization))
+		_ = yaml.Unmarshal(text, &kustomization) // A template is no YAML, and leaves the defaults.
 	}
 	return cmp.Or(kustomization.Namespace, "system"), kustomization.NamePrefix + "controller-manager"
 }
