@@ -101,6 +101,10 @@ export async function playApplicationVariant(
         'not tried:',
         untried.map(({ entry: { request } }) => `${request.kind} ${request.target}`),
       ),
+      // A failed verdict gives only its findings as reasons.
+      ...(verdict.outcome === 'failed' && run.end !== undefined && run.end.outcome !== 'failed'
+        ? [`the run has ended early: ${run.end.reason}`]
+        : []),
     );
   if (isDryRun && verdict.outcome === 'passed')
     afterwards.push('a run would play:', ...formatScheduleAsYaml(schedule).map((line) => `  ${line}`));

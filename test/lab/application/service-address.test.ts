@@ -46,10 +46,17 @@ test('an Ingress without a host takes the visitors of any name', (t) => {
   t.deepEqual(findVisitedObject('http://localhost/', { services, ingresses: open }), { ingresses: open, hosts: [] });
 });
 
-for (const host of ['web:81', 'localhost:8080', 'web.example', 'outside'])
+for (const host of ['web:81', 'localhost:8080', 'other.example', 'outside'])
   test(`${host} gets no visitors, and the error lists the Services and Ingresses`, (t) => {
     t.is(
       findVisitedObject(`http://${host}/`, { services, ingresses }),
       `no Service or Ingress has ${host}; there are http://web:8080, http://api:8080, http://cart.shop:8080, http://shop.example`,
     );
   });
+
+test('a Service that the URL expects in another namespace gets the way to install it there', (t) => {
+  t.regex(
+    findVisitedObject('http://web.shop/', { services, ingresses }) as string,
+    /^no Service .* kustomization that has 'namespace: shop'$/,
+  );
+});

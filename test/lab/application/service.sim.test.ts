@@ -154,7 +154,7 @@ const CASES: [title: string, store: ModelStore, file: string, text: RegExp][] = 
     'does not have the path',
     { visit: () => ({ ...ERROR, status: 404, summary: 'status 404' }) },
     visited(),
-    /^\? db: mistake .* gives status 404, .* 30 s; check the URL's path/,
+    /^\? db: mistake .* gives status 404, .* 90 s; check the URL's path/,
   ],
   [
     'meets a generator that is late once',

@@ -177,6 +177,7 @@ function siteTestbed(site: readonly ModelWorkload[], clock: ReturnType<typeof by
       Promise.resolve(namesOf(target).map((name) => podStateOf(name, restarts.get(name), site[0]!.cannotRejoin))),
     inject(order) {
       const { kind, target, for: time = '1s' } = order as { kind: string; target: string; for?: string };
+      if (kind === 'slow-disk') return Promise.reject(new Error('it has no claim'));
       injected.push(`${kind} ${target}`);
       for (const pod of namesOf(target)) hit(kind, pod, sumDurationMs(time));
       const pods = namesOf(target).map((name) => `${namespace}/${name}`);

@@ -128,6 +128,13 @@ test('callers that stay with a frozen replica are told so', async (t) => {
   );
 });
 
+test('a run that ends early after a finding says why', async (t) => {
+  const { text } = await playSite([{ name: 'web' }], {
+    more: 'faults: [{ kill: deployment/web, for: 3s }, { slow-disk: deployment/web }]',
+  });
+  t.regex(text, /^✘[^]*not tried: slow-disk.*\n +the run has ended early: .*it has no claim/);
+});
+
 test('an accepted finding gets no fix', async (t) => {
   const { fixes } = await playSite(
     [

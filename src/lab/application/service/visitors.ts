@@ -18,8 +18,8 @@ const DRAIN_MS = 10_000;
 const SLOW_MS_MIN = 250;
 /** How long the generator may stay silent beyond the timeout of a request. */
 const SILENCE_MS = 60_000;
-/** How long Pods that are ready may refuse every request. One without a readiness probe may still be loading. */
-const REFUSAL_MS = { ofRequest: 30_000, other: 90_000 };
+/** How long Pods that are ready may refuse every request. One without a readiness probe may still be loading, or wait for its database. */
+const REFUSAL_MS = 90_000;
 
 export class ServiceVisitors {
   /** In the order in which they were due. Those before the baseline are dropped once it is measured. */
@@ -82,12 +82,11 @@ export class ServiceVisitors {
     const last = this.visits.at(-1);
     if (why === undefined || last === undefined || !arePodsReady) return (this.#readySinceMs = undefined);
     const isAnswered = last.status !== undefined && last.status < 500;
-    const limitMs = REFUSAL_MS[isAnswered ? 'ofRequest' : 'other'];
-    if (last.atMs - (this.#readySinceMs ??= last.atMs) < limitMs) return;
+    if (last.atMs - (this.#readySinceMs ??= last.atMs) < REFUSAL_MS) return;
     const advice = isAnswered
       ? "check the URL's path, or set visitors.headers or visitors.status"
       : "check the Service's selector and targetPort and any NetworkPolicy, or give a slow starter a readiness probe";
-    throw runEndFault('experiment', `${why}, although the Pods have been ready for ${limitMs / 1000} s; ${advice}`);
+    throw runEndFault('experiment', `${why}, although the Pods have been ready for ${REFUSAL_MS / 1000} s; ${advice}`);
   }
 
   /** Waits for a stretch in which the service meets its goal. Otherwise no fault could be blamed for a miss. */

@@ -46,7 +46,11 @@ export function findVisitedObject(
       return (spec?.ports ?? []).map((one) => `http://${host}:${one.port}`);
     });
   const all = [...known, ...new Set(hosts.map((host) => `http://${host}`))];
-  return `no Service or Ingress has ${url.host}; ${all.length === 0 ? 'add a Service to the manifests' : `there are ${all.join(', ')}`}`;
+  const isInDefault = service === undefined && named.some(({ metadata }) => metadata.namespace === 'default');
+  const advice = isInDefault
+    ? `. If the manifests belong into the namespace ${namespace}, give a kustomization that has 'namespace: ${namespace}'`
+    : '';
+  return `no Service or Ingress has ${url.host}; ${all.length === 0 ? 'add a Service to the manifests' : `there are ${all.join(', ')}`}${advice}`;
 }
 
 /** An Ingress without a host serves every name. */
