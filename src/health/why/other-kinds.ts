@@ -368,17 +368,14 @@ async function explainNode(
     ? words`its container engine does not answer, so it cannot run Pods`
     : words`it cannot run Pods`;
   const plain = isSilent ? words`it does not answer: the machine is off, or cut off from the others` : unable;
+  const engineRemedy = isEngineDown ? `start or restart Docker or containerd on ${name}` : undefined;
   const known = isSilent ? explainAnsweringMachine(node) : undefined;
   const cause =
     known?.cause ?? (ready?.message ? foreignText(ready.message, plain) : words`the kubelet has not reported yet`);
   return {
     state: isSilent ? 'unreachable' : 'not ready',
     waitsFor: `${(said && inWords(said)) ?? 'its kubelet'}${ready?.message ? `: ${ready.message}` : ''}`,
-    remedy: isSilent
-      ? (known?.remedy ?? start)
-      : isEngineDown
-        ? `start or restart Docker or containerd on ${name}`
-        : undefined,
+    remedy: isSilent ? (known?.remedy ?? start) : engineRemedy,
     problem: failure(isSilent ? 'Silent' : 'NotReady', cause, {
       sinceMs: timeOrCreationMs(ready?.lastTransitionTime, node),
       ...(isCordoned && { isPlanned: true }),

@@ -33,11 +33,11 @@ export function advanceRegionResyncs(core: VolumeWriterCore, nowMs: number): voi
   }
   const most = core.requests > 0 || core.lastResyncMs > SLOW_REGION_MS ? 1 : REGIONS_AT_ONCE;
   if (!isAbleToResync(core)) return;
-  // Marks and snapshots wait for the regions of a copy that counts.
-  const isDue = (peer: VolumeCopyPeer): boolean =>
+  // A copy that counts is filled without a rest, since marks and snapshots wait for its regions.
+  const mayFillNow = (peer: VolumeCopyPeer): boolean =>
     takesPart(core, peer) && mayFill(peer) && (nowMs >= core.fillPace.restsUntilMs || (core.counting & peer.bit) !== 0);
   for (const peer of core.peers.values())
-    for (const region of isDue(peer) ? peer.todo! : []) {
+    for (const region of mayFillNow(peer) ? peer.todo! : []) {
       if (core.resyncs.size >= most) return;
       if (nowMs < (core.unreadable.get(region) ?? 0)) continue;
       core.fillPace.workedMs = nowMs;

@@ -16,8 +16,9 @@ export const areFixesWorthTrying = (experiment: ApplicationExperiment, run: Appl
   experiment.client.count === 0 &&
   listOpenFindings(experiment, run).every((one) => isFindingOfVisitors(experiment, one));
 
-/** A fix is proved by one to three plays of each fault that has failed. */
+/** For the estimate: a fix is proved by one to three plays of each fault that has failed. */
 const PLAYS_OF_A_PROOF = 2;
+/** The visitors count as served if this many requests in a row have succeeded. */
 const SERVED_VISITS = 40;
 
 function timeOfOpenFaultsMs(experiment: ApplicationExperiment, run: ApplicationRun): number {
@@ -37,7 +38,7 @@ export function adviseOnMissedRecovery(
   if (visitors === undefined || end?.outcome !== 'failed' || last === undefined || latest === undefined) return [];
   if (last.recoveredMs !== undefined) return [];
   const { kind, target } = last.entry.request;
-  const stays =
+  const ifUnserved =
     latest.latencyMs >= visitors.goal.timeoutMs
       ? 'requests still hang: the programs need timeouts on their connections, and must drop requests whose clients have left'
       : `those that call ${target} must connect again after an error, and what it keeps must be on a claim, or be set up again by each new Pod`;
@@ -45,7 +46,7 @@ export function adviseOnMissedRecovery(
   const isServed = visits.slice(-SERVED_VISITS).every(({ isOk }) => isOk);
   const needs = isServed
     ? `requests succeed, but ${target} is not as before; if a Pod needs its earlier data to start, put that on a claim`
-    : stays;
+    : ifUnserved;
   return [`to recover from the ${kind}: ${needs}`, ''];
 }
 
