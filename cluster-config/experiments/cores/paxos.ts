@@ -14,8 +14,8 @@ type Message = { ballot: number } & (
   | { type: 'prepare'; from: number }
   | { type: 'promise'; from: number; accepted: Accepted[] }
   | { type: 'accept'; from: number; accepted: Accepted[]; decided: number; round: number }
-  /** `have`: all places below it are decided, or accepted under this ballot. */
-  | { type: 'accepted'; have: number; round: number }
+  /** `have`: all places below it are decided, or accepted under this ballot. `hasGap`: the message began behind that. */
+  | { type: 'accepted'; have: number; hasGap: boolean; round: number }
   | { type: 'refused' }
 );
 
@@ -40,7 +40,8 @@ export class Paxos implements Core {
   /** Places that were accepted when this member began to lead: what is read has to see them. */
   inherited = 0;
   promises = new Map<string, { from: number; accepted: Accepted[] }>();
-  peers = new Map<string, { have: number; sent: number; round: number; isAsked: boolean }>();
+  /** `backRound` is the round in which `sent` last went back. */
+  peers = new Map<string, { have: number; sent: number; round: number; backRound: number }>();
   /** When each other member last answered this leader. */
   answeredMs = new Map<string, number>();
   /** Members that have answered, and hear no leader either. */
@@ -176,7 +177,7 @@ export class Paxos implements Core {
     this.inherited = this.log.length;
     this.reads = [];
     this.onDisk = this.decided;
-    this.peers = new Map(this.others.map((id) => [id, { have: 0, sent: this.decided, round: 0, isAsked: false }]));
+    this.peers = new Map(this.others.map((id) => [id, { have: 0, sent: this.decided, round: 0, backRound: 0 }]));
     this.answeredMs = new Map(this.others.map((id) => [id, this.start.now()]));
     this.write(this.decided, this.log.slice(this.decided), []);
     this.sendAll();
@@ -185,22 +186,21 @@ export class Paxos implements Core {
   // ── what is decided ─────────────────────────────────────────────────────────────────────────
 
   sendAll(): void {
-    this.round += 1;
     this.wakeMs = this.start.now() + HEARTBEAT_MS;
-    for (const to of this.others) this.sendTo(to);
+    this.sendNews();
   }
 
-  /** One message at a time is on its way to each member, besides heartbeats. */
+  /** The leader does not wait for answers. If a message is lost, the next one leaves a gap, which the member reports. */
   sendNews(): void {
     this.round += 1;
-    for (const [to, { isAsked }] of this.peers) if (!isAsked) this.sendTo(to);
+    for (const to of this.others) this.sendTo(to);
   }
 
   sendTo(to: string): void {
     const peer = this.peers.get(to)!;
-    peer.isAsked = true;
     const { sent: from } = peer;
     const accepted = this.log.slice(from, from + PLACES_MAX);
+    peer.sent += accepted.length;
     const { promised: ballot, decided, round } = this;
     const message: Message = { type: 'accept', ballot, from, accepted, decided, round };
     this.works.push({ sendNow: [{ to, message }] });
@@ -210,25 +210,28 @@ export class Paxos implements Core {
     this.leader = from;
     this.heardMs = this.start.now();
     this.waitForLeader();
-    if (first <= this.have) {
+    const hasGap = first > this.have;
+    if (!hasGap) {
       const fresh = accepted.slice(this.have - first);
       this.log.splice(this.have, fresh.length, ...fresh);
       if (fresh.length > 0) this.write(this.have, fresh, []);
       this.have += fresh.length;
       this.decideTo(Math.min(decided, this.have));
     }
-    this.works.push({ send: [{ to: from, message: { type: 'accepted', ballot, have: this.have, round } }] });
+    this.works.push({ send: [{ to: from, message: { type: 'accepted', ballot, have: this.have, hasGap, round } }] });
   }
 
-  onAccepted(from: string, { have, round }: Message & { type: 'accepted' }): void {
+  onAccepted(from: string, { have, hasGap, round }: Message & { type: 'accepted' }): void {
     const peer = this.peers.get(from)!;
     this.answeredMs.set(from, this.start.now());
     peer.round = Math.max(peer.round, round);
     peer.have = Math.max(peer.have, have);
     // A member that has restarted counts from the first place again. What it has accepted stays accepted.
-    peer.sent = have;
-    peer.isAsked = false;
-    if (have < this.log.length || peer.round < this.round) this.sendTo(from);
+    // All messages behind a lost one leave a gap, and only the first report is news.
+    const goesBack = hasGap && round >= peer.backRound;
+    if (goesBack) peer.backRound = this.round += 1;
+    peer.sent = goesBack ? have : Math.max(peer.sent, have);
+    if (goesBack || (!hasGap && peer.sent < this.log.length)) this.sendTo(from);
     this.decide();
   }
 

@@ -33,7 +33,7 @@ class Raft:
         self.persisted = self.last
         self.writing, self.done = [], 0
         self.votes, self.round, self.reads, self.works = set(), 0, [], []
-        self.next, self.match, self.heard, self.asked = {}, {}, {}, set()
+        self.next, self.match, self.heard, self.back = {}, {}, {}, {}
         self.answered = {}
         self.wait_for_leader()
 
@@ -86,7 +86,7 @@ class Raft:
         self.next = {one: len(self.log) for one in self.others}
         self.match = {one: 0 for one in self.others}
         self.heard = {one: 0 for one in self.others}
-        self.asked = set()
+        self.back = {one: 0 for one in self.others}
         self.answered = {one: self.now for one in self.others}
         self.log.append({"term": self.term, "command": None})
         self.write(self.last)
@@ -153,19 +153,18 @@ class Raft:
             self.send_to(to)
 
     def send_news(self):
-        """One message at a time is on its way to each member: what comes meanwhile goes together, with the answer or the next heartbeat."""
+        """The leader does not wait for answers. If a message is lost, the next one does not fit, and is refused."""
         self.round += 1
         for to in self.others:
-            if to not in self.asked:
-                self.send_to(to)
+            self.send_to(to)
 
     def send_to(self, to):
-        self.asked.add(to)
         prev = self.next[to] - 1
         message = {
             "type": "append", "term": self.term, "prev": prev, "prevTerm": self.log[prev]["term"],
             "entries": self.log[prev + 1 : prev + 1 + ENTRIES_MAX], "commit": self.commit, "round": self.round,
         }
+        self.next[to] += len(message["entries"])
         self.works.append({"sendNow": [{"to": to, "message": message}]})
 
     def on_appended(self, sender, reply):
@@ -174,10 +173,12 @@ class Raft:
         if reply["ok"]:
             self.match[sender] = max(self.match[sender], reply["index"])
             self.next[sender] = max(self.next[sender], reply["index"] + 1)
-        else:
-            self.next[sender] = max(self.match[sender] + 1, min(reply["index"], self.next[sender] - 1))
-        self.asked.discard(sender)
-        if not reply["ok"] or self.next[sender] <= self.last or self.heard[sender] < self.round:
+            if self.next[sender] <= self.last:
+                self.send_to(sender)
+        elif reply["round"] >= self.back[sender]:
+            # All messages behind a lost one are refused, and only the first refusal is news.
+            self.back[sender] = self.round = self.round + 1
+            self.next[sender] = max(self.match[sender] + 1, reply["index"])
             self.send_to(sender)
         self.advance()
 

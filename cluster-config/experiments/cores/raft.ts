@@ -33,8 +33,8 @@ export class Raft implements Core {
   applied = 0;
   wakeMs = 0;
   votes = new Set<string>();
-  /** As leader, for each other member: the next entry to send, the last one that it surely has, and the last round that it has answered. */
-  peers = new Map<string, { next: number; match: number; round: number; isAsked: boolean }>();
+  /** As leader, for each other member: the next entry to send, the last one that it surely has, the last round that it has answered, and the round in which `next` last went back. */
+  peers = new Map<string, { next: number; match: number; round: number; backRound: number }>();
   /** When each other member last answered. */
   answeredMs = new Map<string, number>();
   /** Each round of messages has a number. Whoever answers it still followed this leader when the round began. */
@@ -123,7 +123,7 @@ export class Raft implements Core {
     this.leader = this.start.self;
     this.persisted = this.lastIndex;
     this.reads = [];
-    this.peers = new Map(this.others.map((id) => [id, { next: this.log.length, match: 0, round: 0, isAsked: false }]));
+    this.peers = new Map(this.others.map((id) => [id, { next: this.log.length, match: 0, round: 0, backRound: 0 }]));
     this.answeredMs = new Map(this.others.map((id) => [id, this.start.now()]));
     // Only with an entry of its own term a leader learns what is committed (§8).
     this.log.push({ term: this.term });
@@ -180,22 +180,21 @@ export class Raft implements Core {
   }
 
   sendAll(): void {
-    this.round += 1;
     this.wakeMs = this.start.now() + HEARTBEAT_MS;
-    for (const to of this.others) this.sendTo(to);
+    this.sendNews();
   }
 
-  /** One message at a time is on its way to each member: what comes meanwhile goes together, with the answer or the next heartbeat. */
+  /** The leader does not wait for answers. If a message is lost, the next one does not fit, and is refused (Ongaro's thesis, §10.2.2). */
   sendNews(): void {
     this.round += 1;
-    for (const [to, { isAsked }] of this.peers) if (!isAsked) this.sendTo(to);
+    for (const to of this.others) this.sendTo(to);
   }
 
   sendTo(to: string): void {
     const peer = this.peers.get(to)!;
-    peer.isAsked = true;
     const prevIndex = peer.next - 1;
     const entries = this.log.slice(prevIndex + 1, prevIndex + 1 + ENTRIES_MAX);
+    peer.next += entries.length;
     const { term, commit, round } = this;
     const message = { type: 'append', term, prevIndex, prevTerm: this.log[prevIndex]!.term, entries, commit, round };
     this.works.push({ sendNow: [{ to, message }] });
@@ -206,9 +205,11 @@ export class Raft implements Core {
     this.answeredMs.set(from, this.start.now());
     peer.round = Math.max(peer.round, round);
     if (ok) peer.match = Math.max(peer.match, index);
-    peer.next = ok ? Math.max(peer.next, index + 1) : Math.max(peer.match + 1, Math.min(index, peer.next - 1));
-    peer.isAsked = false;
-    if (!ok || peer.next <= this.lastIndex || peer.round < this.round) this.sendTo(from);
+    // All messages behind a lost one are refused, and only the first refusal is news.
+    const goesBack = !ok && round >= peer.backRound;
+    if (goesBack) peer.backRound = this.round += 1;
+    peer.next = Math.max(peer.match + 1, goesBack ? index : peer.next);
+    if (goesBack || (ok && peer.next <= this.lastIndex)) this.sendTo(from);
     this.advance();
   }
 
