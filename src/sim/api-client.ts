@@ -92,7 +92,7 @@ export class SimApiClient {
     path: string,
     body?: unknown,
     type = 'application/json',
-    { isOfUser = false } = {},
+    { isOfUser = false, timeoutMs = this.#timeoutMs } = {},
   ): Promise<SimApiResponse> {
     const { http } = this.#admin;
     try {
@@ -101,7 +101,7 @@ export class SimApiClient {
         method,
         headers: { 'content-type': type, accept: 'application/json' },
         ...(body === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(body)) }),
-        timeoutMs: this.#timeoutMs,
+        timeoutMs,
         bodyBytesMax: answerBytesMax,
       });
       const answer = this.#judge(result, isOfUser);

@@ -27,7 +27,7 @@ import { createSimProber } from './prober.ts';
 import { loseSimSandbox } from './runtime-host.ts';
 import { createSimNetwork, type SimNetwork } from './transport.ts';
 import { createSimRuntime } from './runtime.ts';
-import { createSimDisk, type SimDisk, type SimDiskMedium } from './disk.ts';
+import { createSimDisk, type SimDisk, type SimDiskMedium, type SimDiskOptions } from './disk.ts';
 import { SimRunner } from './engine.ts';
 import { createSimHttp, type SimHttp } from './http.ts';
 import { createPrng, createSimRandom, type Prng } from './random.ts';
@@ -84,6 +84,7 @@ export interface SimClusterOptions {
   votersMax?: number | undefined;
   /** The duration of a disk sync. */
   syncMs?: number;
+  diskFlowsOf?: (name: string) => SimDiskOptions['openFlow'];
   /** The time within which the cluster must come up; default: 30 s. */
   upMs?: number;
   /** Further options for each process of a server. */
@@ -316,7 +317,8 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
       driftPpm: between(clocks?.driftPpm ?? 0),
     });
     if (config.role !== 'agent') clock.charge(() => (this.#isInEvent ? this.#stepMs : 0));
-    const disk = createSimDisk({ clock, prng: prng.fork('disk'), syncMs, ...(medium ? { medium } : {}) });
+    const openFlow = this.#options.diskFlowsOf?.(name);
+    const disk = createSimDisk({ clock, prng: prng.fork('disk'), syncMs, openFlow, ...(medium ? { medium } : {}) });
     const log = createSimLog(clock, (line) => this.#checkLine(name, line));
     const dataplane = createSimDataplane(node.dataplaneHost);
     const datagrams = createSimDatagrams(datagramNet, { clock, address: host });

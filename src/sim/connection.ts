@@ -4,6 +4,7 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
+import type { ByteFlow, FlowOpener } from './bandwidth.ts';
 import type { SimNodeClock, SimWorld } from './clock.ts';
 import type { ProcessWork } from './process-work.ts';
 import type { Prng } from './random.ts';
@@ -15,7 +16,7 @@ const sendTimeoutMs = 20_000;
  * long.
  */
 const halfOpenTimeoutMs = 924_000;
-/** The link bandwidth: 1 Gbit/s. */
+/** The bandwidth of a connection that has no flow: 1 Gbit/s. */
 const bytesPerMs = 125_000;
 /** The size of the kernel's send buffer in bytes. */
 const kernelBytes = 256 * 1024;
@@ -48,6 +49,7 @@ interface Item {
   /** The reason why the connection closed; set only on the last item. */
   end: string | undefined;
   bytes: number;
+  /** Infinity until its flow has sent it. */
   dueMs: number;
 }
 
@@ -57,6 +59,7 @@ class Pipe {
   readonly to: SimNetworkHost;
   readonly #fabric: SimTcpNetwork;
   readonly #stalled: Set<Pipe>;
+  readonly #flow: ByteFlow | undefined;
   target: ConnectionEnd | undefined;
   readonly #items: Item[] = [];
   #lastDueMs = 0;
@@ -73,18 +76,30 @@ class Pipe {
     this.from = from;
     this.to = to;
     this.#stalled = stalled;
+    this.#flow = fabric.openFlow?.(from.name, to.name);
   }
 
   push(item: unknown, bytes: number, end?: string): void {
     const { world } = this.#fabric;
     this.#fabric.observe({ from: this.from.name, to: this.to.name, bytes });
-    const leavesMs = world.nowMs() + (this.#work?.send(this.from.name, bytes) ?? 0);
-    this.#wireFreeMs = Math.max(leavesMs, this.#wireFreeMs) + bytes / bytesPerMs;
-    const dueMs = Math.max(this.#lastDueMs, this.#wireFreeMs + this.#fabric.latencyMs(this.from.name, this.to.name));
-    this.#lastDueMs = dueMs;
+    const workMs = this.#work?.send(this.from.name, bytes) ?? 0;
+    const waiting = { item, end, bytes, dueMs: Infinity };
     this.buffered += bytes;
     this.#fabric.mostBuffered = Math.max(this.#fabric.mostBuffered, this.buffered);
-    this.#items.push({ item, end, bytes, dueMs });
+    this.#items.push(waiting);
+    const flow = this.#flow;
+    if (flow === undefined) {
+      this.#wireFreeMs = Math.max(world.nowMs() + workMs, this.#wireFreeMs) + bytes / bytesPerMs;
+      return this.#leave(waiting, this.#wireFreeMs);
+    }
+    // The flow overlaps with the sender's work, and the item leaves when both are done.
+    const workedMs = world.nowMs() + workMs;
+    flow.send(bytes, () => this.#leave(waiting, Math.max(workedMs, world.nowMs())));
+  }
+
+  #leave(item: Item, atMs: number): void {
+    item.dueMs = Math.max(this.#lastDueMs, atMs + this.#fabric.latencyMs(this.from.name, this.to.name));
+    this.#lastDueMs = item.dueMs;
     if (!this.#moving) this.#move();
   }
 
@@ -101,7 +116,9 @@ class Pipe {
     this.#timeout = undefined;
     const { world } = this.#fabric;
     let dueMs = world.nowMs() + this.#fabric.latencyMs(this.from.name, this.to.name);
+    this.#flow?.hold(false);
     for (const item of this.#items) {
+      if (item.dueMs === Infinity) break;
       dueMs = Math.max(dueMs, item.dueMs);
       item.dueMs = dueMs;
     }
@@ -109,8 +126,15 @@ class Pipe {
     this.#move();
   }
 
+  dropUnsent(): void {
+    this.#flow?.clear();
+    while (this.#items.at(-1)?.dueMs === Infinity) this.buffered -= this.#items.pop()!.bytes;
+  }
+
   drop(): void {
     this.#items.length = 0;
+    this.#flow?.clear();
+    this.#flow?.hold(false);
     this.buffered = 0;
     this.#stalled.delete(this);
     this.#timeout?.cancel();
@@ -119,15 +143,15 @@ class Pipe {
 
   #move(): void {
     const next = this.#items[0];
-    this.#moving = next !== undefined;
-    if (!next) return;
+    this.#moving = next !== undefined && next.dueMs < Infinity;
+    if (!next || !this.#moving) return;
     const { world } = this.#fabric;
     world.after(next.dueMs - world.nowMs(), () => this.#arrive());
   }
 
   #arrive(): void {
     const next = this.#items[0];
-    if (!next) {
+    if (!next || next.dueMs === Infinity) {
       this.#moving = false;
       return;
     }
@@ -155,6 +179,7 @@ class Pipe {
 
   #stall(forMs: number | undefined): void {
     this.#stalled.add(this);
+    this.#flow?.hold(true);
     if (forMs === undefined) return;
     const { world } = this.#fabric;
     this.#timeout ??= world.after(forMs, () => {
@@ -233,6 +258,10 @@ class ConnectionEnd implements SimTcpSocket {
       end.#out.drop();
       end.place.clock.run(() => end.ended('the connection broke: bad record mac'));
     }
+  }
+
+  dropUnsent(): void {
+    this.#out.dropUnsent();
   }
 
   release(): void {
@@ -318,6 +347,8 @@ export interface SimTcpSocket {
   forget(): void;
   /** Simulates a corrupted byte: TLS closes the connection on both sides, and items in flight are lost. */
   spoil(): void;
+  /** Drops what waits for its bandwidth, as a power cut does. */
+  dropUnsent(): void;
   /** Drops the handlers of a crashed process. Through them, each dead process would keep its peers' in memory. */
   release(): void;
 }
@@ -351,6 +382,8 @@ export class SimTcpNetwork {
   isPacketLost: (from: string, to: string) => boolean = () => false;
   /** If set, sending and receiving take time. */
   work: ProcessWork | undefined;
+  /** If set, connections that are opened from now on share the bandwidth of their flows. */
+  openFlow: FlowOpener | undefined;
   /** A counter that increases with every cut and every `heal`. */
   changes = 0;
   /** Addresses that cannot be listened on, because the machine lacks the address or the process lacks the privilege. */
@@ -399,7 +432,9 @@ export class SimTcpNetwork {
       if (left.length === 0) this.#listeners.delete(key);
       else this.#listeners.set(key, left);
     }
-    if (kind === 'process') for (const end of place.ends) end.close('the connection broke');
+    for (const end of place.ends)
+      if (kind === 'process') end.close('the connection broke');
+      else end.dropUnsent();
     place.ends.clear();
     // Items held back by a cut were in this machine's memory, so a power cut loses them.
     if (kind === 'power') for (const pipe of this.#stalled) if (pipe.from === place) pipe.drop();

@@ -7,6 +7,8 @@
  */
 import type { Disk, DiskFile, RunningHash } from '#src/base/ports/disk.ts';
 import { assert, Fault } from '#src/base/fault.ts';
+import { walTemporaryFileSuffix } from '#src/consensus/wal/names.ts';
+import type { ByteFlow } from './bandwidth.ts';
 import type { SimNodeClock } from './clock.ts';
 import { SimInode, type SimInodeChange } from './inode.ts';
 import type { Prng } from './random.ts';
@@ -58,6 +60,8 @@ export interface SimDiskOptions {
   readMs?: number;
   writeMs?: number;
   syncMs?: number;
+  /** If set, the disk has a bandwidth. Each file gets a flow, and its sync waits for what was written before. */
+  openFlow?: (() => ByteFlow) | undefined;
   /** An optional SHA-256 implementation that is faster than the project's own. */
   sha256?: (() => RunningHash) | undefined;
   /** Called when the node has to crash in the middle of a call to its disk (`crashInCalls`). */
@@ -89,9 +93,16 @@ export interface SimDisk extends Disk {
 const loseAllChance = 0.6;
 const fillingBytesMin = 64 * 1024;
 const tebibyte = 2 ** 40;
+/** A write waits while its file has more than this in the kernel's cache. */
+const dirtyBytesMax = 64 * 1024 * 1024;
 
 export function createSimDisk(options: SimDiskOptions): SimDisk {
   return new MemoryDisk(options);
+}
+
+/** For a file that holds only references to its records: makes its next sync wait as if it had got these bytes. */
+export function chargeSimDisk(disk: Disk, path: string, countBytes: () => number): void {
+  if (disk instanceof MemoryDisk) disk.flowOf(path)?.send(countBytes(), () => undefined);
 }
 
 class MemoryDisk implements SimDisk {
@@ -115,6 +126,9 @@ class MemoryDisk implements SimDisk {
   readonly #prng: Prng;
   readonly #capacityBytes: number;
   readonly #delays: { read: number; write: number; sync: number };
+  readonly #openFlow: SimDiskOptions['openFlow'];
+  /** The files that were written since their last sync. */
+  readonly #flows = new Map<string, ByteFlow>();
   #crashed = false;
   #locked = false;
   #filling = new Uint8Array();
@@ -123,6 +137,7 @@ class MemoryDisk implements SimDisk {
     this.#names = options.medium?.names ?? new DiskNames();
     this.#clock = options.clock;
     this.#prng = options.prng;
+    this.#openFlow = options.openFlow;
     if (options.sha256 !== undefined) this.sha256 = options.sha256;
     this.#onCrash = options.onCrash ?? (() => undefined);
     this.#capacityBytes = options.capacityBytes ?? tebibyte;
@@ -215,6 +230,7 @@ class MemoryDisk implements SimDisk {
   crash(kind: 'power' | 'process' = 'power'): SimDiskMedium {
     assert(!this.#crashed, 'this disk has crashed before');
     this.#crashed = true;
+    for (const flow of this.#flows.values()) flow.clear();
     // A disk that fakes its syncs usually loses its whole cache.
     const losesAll = this.faults.lies && this.#prng.chance(loseAllChance);
     if (kind === 'power') return { names: this.#names.afterPowerCut(this.#prng, losesAll) };
@@ -245,7 +261,21 @@ class MemoryDisk implements SimDisk {
   }
 
   #write(path: string, inode: SimInode, { offset, chunks }: { offset: number; chunks: Uint8Array[] }): Promise<void> {
-    return this.#begin(path, inode, { kind: 'write', offset, bytes: this.#copyOf(chunks), done: false });
+    const bytes = this.#copyOf(chunks);
+    const written = this.#begin(path, inode, { kind: 'write', offset, bytes, done: false });
+    const flow = this.flowOf(path);
+    flow?.send(bytes.length, () => undefined);
+    return flow !== undefined && flow.queuedBytes > dirtyBytesMax ? written.then(() => this.#drained(flow)) : written;
+  }
+
+  /** The zeros of a new log segment are free. A log that has run for long reuses its segments, and a short run stands for that. */
+  flowOf(path: string): ByteFlow | undefined {
+    if (this.#openFlow === undefined || this.#crashed || path.endsWith(walTemporaryFileSuffix)) return undefined;
+    return this.#flows.getOrInsertComputed(path, this.#openFlow);
+  }
+
+  #drained(flow: ByteFlow): Promise<void> {
+    return this.#crashed ? never() : new Promise((resolve) => flow.send(0, () => this.#clock.run(resolve)));
   }
 
   /** A log fills its segments with one block, again and again. All those writes share one copy. */
@@ -293,12 +323,18 @@ class MemoryDisk implements SimDisk {
   #sync(path: string, inode: SimInode): Promise<void> {
     if (this.#crashed) return never();
     const covered = inode.syncable();
-    return this.#syncCall(() => {
+    const finish = (): void => {
       if (this.#takeFault('failSyncs')) {
         inode.failSync(covered, this.#prng);
         throw ioFault('sync', path);
       }
       if (!this.faults.lies) inode.finishSync(covered);
+    };
+    const flow = this.#flows.get(path);
+    if (flow === undefined) return this.#syncCall(finish);
+    return this.#drained(flow).then(() => {
+      if (flow.queuedBytes === 0) this.#flows.delete(path);
+      return this.#syncCall(finish);
     });
   }
 

@@ -6,7 +6,15 @@ import { assert } from '#src/base/fault.ts';
 import type { WorkCosts } from '#src/sim/work-costs.ts';
 import type { SimWorld } from './clock.ts';
 
+/**
+ * A turn takes requests for this much work, and leaves the others waiting. A real process reads a bounded amount from each
+ * connection in one turn, so a backlog of clients does not keep the messages of its peers waiting behind it.
+ */
+const TURN_REQUESTS_MS = 50;
+
 export class ProcessWork {
+  /** The requests that wait for their work or get it, in all processes. */
+  queuedRequests = 0;
   readonly #costs: WorkCosts;
   readonly #queues: ReadonlyMap<string, ProcessQueue>;
 
@@ -34,11 +42,29 @@ export class ProcessWork {
   /** Charges the member that gets `count` writes with values of `bytes` in all, and calls `begin` when it is their turn. */
   request(name: string, { count, bytes }: { count: number; bytes: number }, begin: () => void): void {
     this.#queueOf(name).paidWrites += count;
-    this.#queueOf(name).takeRequest(count * this.#costs.requestMs + this.#bytesMs(bytes), begin);
+    this.#takeRequest(name, count * this.#costs.requestMs + this.#bytesMs(bytes), begin);
   }
 
   read(name: string, begin: () => void): void {
-    this.#queueOf(name).takeRequest(this.#costs.readMs ?? this.#costs.requestMs, begin);
+    this.#takeRequest(name, this.#costs.readMs ?? this.#costs.requestMs, begin);
+  }
+
+  /** The caller must then refuse a request, in the way of its tier. */
+  isFull(name: string): boolean {
+    return this.#queueOf(name).requests >= (this.#costs.queueMax ?? Infinity);
+  }
+
+  #takeRequest(name: string, costMs: number, begin: () => void): void {
+    const queue = this.#queueOf(name);
+    const count = (by: number): void => {
+      queue.requests += by;
+      this.queuedRequests += by;
+    };
+    count(1);
+    queue.takeRequest(costMs, () => {
+      count(-1);
+      begin();
+    });
   }
 
   /**
@@ -70,6 +96,12 @@ export class ProcessWork {
   }
 }
 
+interface WorkItem {
+  costMs: number;
+  deliver: () => void;
+  isRequest: boolean;
+}
+
 /**
  * The queue of one process. It works in turns, as an event loop does: a turn takes everything that waits, and hands it
  * to the process in one event at its end. The process then sends one batch for all of it. A queue that handed its items
@@ -83,7 +115,10 @@ class ProcessQueue {
   #freeMs = 0;
   /** The time at which the work of `spendInSlices` is done too. */
   #slicesEndMs = 0;
-  #waiting: { costMs: number; deliver: () => void }[] = [];
+  #waiting: WorkItem[] = [];
+  /** The requests that earlier turns have left, oldest first. */
+  readonly #backlog: WorkItem[] = [];
+  requests = 0;
   #isInTurn = false;
   busyMs = 0;
   /** The store's revision up to which writes are charged, and the number of later ones that were charged as requests. */
@@ -117,23 +152,32 @@ class ProcessQueue {
   /** A request also waits for what is left of the slices. */
   takeRequest(costMs: number, deliver: () => void): void {
     this.#freeMs = Math.max(this.#freeMs, this.#slicesEndMs);
-    this.take(costMs, deliver);
+    this.take(costMs, deliver, true);
   }
 
-  take(costMs: number, deliver: () => void): void {
-    this.#waiting.push({ costMs, deliver });
+  take(costMs: number, deliver: () => void, isRequest = false): void {
+    this.#waiting.push({ costMs, deliver, isRequest });
     this.#turnLater();
   }
 
   #turnLater(): void {
-    if (this.#isInTurn || this.#waiting.length === 0) return;
+    if (this.#isInTurn || this.#waiting.length + this.#backlog.length === 0) return;
     this.#isInTurn = true;
     // Two steps, because the process sends at the end of the present event, and the next turn begins after that work.
     this.#world.after(0, () => this.#world.after(this.spend(0), () => this.#turn()));
   }
 
   #turn(): void {
-    const items = this.#waiting;
+    const items: WorkItem[] = [];
+    let roomMs = TURN_REQUESTS_MS;
+    const admit = (item: WorkItem): void => {
+      items.push(item);
+      if (item.isRequest) roomMs -= item.costMs;
+    };
+    while (roomMs > 0 && this.#backlog.length > 0) admit(this.#backlog.shift()!);
+    for (const item of this.#waiting)
+      if (item.isRequest && roomMs <= 0) this.#backlog.push(item);
+      else admit(item);
     this.#waiting = [];
     this.#world.after(this.spend(items.reduce((sum, { costMs }) => sum + costMs, this.#turnMs)), () => {
       for (const { deliver } of items) deliver();

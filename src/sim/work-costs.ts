@@ -14,6 +14,8 @@ export interface WorkCosts {
   applyMs?: number;
   /** For each turn of a process, however much it takes on: waking, and writing one batch to the log. Absent, it is free. */
   turnMs?: number;
+  /** The most requests that a member holds. It refuses further ones at once, which costs nothing. */
+  queueMax?: number;
 }
 
 /**
@@ -22,7 +24,7 @@ export interface WorkCosts {
  *
  * Without `turnMs`, a fit puts the cost of small batches into `messageMs`, and so overstates what each further member costs.
  */
-export const FITTED_WORK_COSTS: Required<WorkCosts> = {
+export const FITTED_WORK_COSTS: Required<Omit<WorkCosts, 'queueMax'>> = {
   messageMs: 0.07,
   kilobyteMs: 0.03,
   requestMs: 0.9,

@@ -117,7 +117,7 @@ export async function simulatedWorkOf(load: Load, work: WorkCosts): Promise<Work
   return workOf(await new ExperimentRunner().play({ world: { ...world, work }, variant: variants[0]!, seed: 1 }));
 }
 
-export async function fitWorkCosts(real: Record<keyof typeof LOADS, Work>): Promise<Required<WorkCosts>> {
+export async function fitWorkCosts(real: Record<keyof typeof LOADS, Work>): Promise<typeof FITTED_WORK_COSTS> {
   const costs = { ...FITTED_WORK_COSTS };
   const misfitOf = async ({ load, figure }: (typeof FITS)[number]): Promise<number> =>
     (await simulatedWorkOf(LOADS[load], costs))[figure] / real[load][figure] - 1;

@@ -18,9 +18,14 @@ export class SampleFile {
 
   /** Returns an equal outcome, whose long lists are read anew at each use. */
   readonly compact = (outcome: ExperimentRunOutcome): ExperimentRunOutcome => {
-    const { samples, throughput } = outcome;
+    const { samples, throughput, overTime } = outcome;
     try {
-      return { ...outcome, samples: this.#move(samples), ...(throughput && { throughput: this.#move(throughput) }) };
+      return {
+        ...outcome,
+        samples: this.#move(samples),
+        ...(throughput && { throughput: this.#move(throughput) }),
+        ...(overTime && { overTime: this.#move(overTime) }),
+      };
     } catch (error) {
       console.error(`! the samples stay in memory: ${errorMessageOf(error)}; set TMPDIR to a folder with room`);
       this.#roomValues = Infinity;

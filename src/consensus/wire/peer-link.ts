@@ -10,7 +10,7 @@ import { LinkHeartbeat } from './heartbeat.ts';
 import { estimateEncodedBytes, FrameOutbox } from './outbox.ts';
 
 /** Fire-and-forget messages are dropped while the send buffer exceeds this size; the consensus layer resends them. */
-const SEND_BUFFER_BYTES_MAX = 16 * 1024 * 1024;
+export const SEND_BUFFER_BYTES_MAX = 16 * 1024 * 1024;
 export const PEER_REQUESTS_MAX = 10_000;
 
 export interface PeerLink {

@@ -31,6 +31,7 @@ import { formatViolationReasons, runEndingForViolations } from '#src/lab/simulat
 import { DEFAULT_REPLICA_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { buildRunTimeline } from '#src/lab/measurement/run-timeline.ts';
 import { membersNearestTo } from '#src/lab/measurement/nearness.ts';
+import { measureRecovery } from '#src/lab/measurement/overload.ts';
 import { measureWork } from '#src/lab/measurement/measures.ts';
 
 const PODS_READY_MS = 120_000;
@@ -138,6 +139,7 @@ export async function playLocalRun(run: ExperimentRun, ports: LocalRunPorts): Pr
     toMs: drainedMs,
   });
   const { leaders, gaps, ...leadership } = measureLeadership(history, { startedMs, endMs });
+  const recovery = measureRecovery(world, { requests: load.log.requests, faults: injected.timeline });
   const work = { values: { ...measureWork(workedMs, load.log.writes), busy } };
   return {
     variant: variant.name,
@@ -146,7 +148,7 @@ export async function playLocalRun(run: ExperimentRun, ports: LocalRunPorts): Pr
     why: formatViolationReasons(violations),
     checks,
     ...ways,
-    ...joinRunMeasures(pods, ways, { ...leadership, absent }, work, requests, injected),
+    ...joinRunMeasures(pods, ways, { ...leadership, absent }, work, requests, injected, recovery),
     ...(throughput && { throughput }),
     actedFaults: injected.actedFaults,
     adaptations: {

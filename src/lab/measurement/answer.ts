@@ -17,7 +17,9 @@ const MEASURES_MAX = 3;
 /** More variants are a grid or a curve, and the tables are the better answer. */
 const VARIANTS_MAX = 12;
 /** What a file that lists no measures most likely asks for. */
-const USUAL_MEASURES = 'stepMs rolloutMs podStartMs replacedMs failoverMs writeMs readMs unplacedPods'.split(' ');
+const USUAL_MEASURES = 'stepMs rolloutMs podStartMs replacedMs failoverMs goodput writeMs readMs unplacedPods'.split(
+  ' ',
+);
 
 /** Each measure has a heading, and a line for each variant: its mean, and how that differs from the variant's control. */
 export function formatAnswer(results: ExperimentResults): string[] {

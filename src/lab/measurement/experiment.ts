@@ -6,6 +6,7 @@
  * Read next: read.ts (the file), chance.ts (why runs with the same seed are comparable), campaign.ts, results.ts,
  * report.ts.
  */
+import type { BackoffPolicy } from '#src/base/backoff.ts';
 import type { ConsensusCoreChoice } from '#src/sim/cores/core.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { RunCheckCounts } from '#src/sim/run-checks.ts';
@@ -55,8 +56,10 @@ export interface ExperimentWorld {
   /** The member that leads when the load begins; absent: whichever was elected. */
   leader?: string;
   network: ExperimentNetworkSpec;
-  /** The duration of a disk sync. */
-  disk: { syncMs: number };
+  /** On whole nodes, the place of each node that has one. */
+  zones?: Record<string, string>;
+  /** The duration of a sync, and what a disk can write. */
+  disk: { syncMs: number; bytesPerSecond?: number };
   /** What work costs a process; absent if work takes no time. */
   work?: WorkCosts;
   load: ClientLoadSpec;
@@ -84,6 +87,15 @@ export interface ExperimentNetworkSpec {
   delay?: DelayDistribution;
   /** The links whose delay or loss differs from the default. Their ends are nodes or clients, never places. */
   links?: readonly ExperimentLinkSpec[];
+  bandwidth?: NetworkBandwidthSpec;
+}
+
+/** In bytes a second. */
+export interface NetworkBandwidthSpec {
+  /** By machine: what it can send, and what it can receive at the same time. */
+  cards: Record<string, number>;
+  /** All connections from one of `from` to one of `to` share such a line. */
+  lines: readonly { from: readonly string[]; to: readonly string[]; bytesPerSecond: number }[];
 }
 
 /**
@@ -136,6 +148,24 @@ export interface ClientDemand {
   clients?: { writers: number; readers: number; thinkMs: number };
   /** The member that gets every request first, or `all` in turn. If absent, distance chooses (requests.ts). */
   via?: string;
+  /** If absent, they wait for every answer (client-retries.ts). */
+  patience?: ClientPatience;
+  /** Other rates for some time of the window. Where two overlap, the later entry holds. */
+  changes?: LoadChange[];
+}
+
+export interface ClientPatience {
+  /** For each try. */
+  timeoutMs: number;
+  retries: number;
+  backoff?: BackoffPolicy & { hasJitter: boolean };
+  /** The retries that a group may make for each request, on average. */
+  retryBudget?: number;
+}
+
+export interface LoadChange extends Pick<ClientDemand, 'writesPerSecond' | 'readsPerSecond'> {
+  fromMs: number;
+  toMs: number;
 }
 
 export interface ClientGroupSpec extends ClientDemand {
@@ -158,10 +188,10 @@ export const clientGroupsOf = ({ groups = [], ...own }: ClientLoadSpec): ClientG
   ...groups,
 ];
 
-export const asksWrites = ({ writesPerSecond, clients }: ClientDemand): boolean =>
-  writesPerSecond + (clients?.writers ?? 0) > 0;
-export const asksReads = ({ readsPerSecond, clients }: ClientDemand): boolean =>
-  readsPerSecond + (clients?.readers ?? 0) > 0;
+export const asksWrites = ({ writesPerSecond, clients, changes = [] }: ClientDemand): boolean =>
+  writesPerSecond + (clients?.writers ?? 0) > 0 || changes.some((one) => one.writesPerSecond > 0);
+export const asksReads = ({ readsPerSecond, clients, changes = [] }: ClientDemand): boolean =>
+  readsPerSecond + (clients?.readers ?? 0) > 0 || changes.some((one) => one.readsPerSecond > 0);
 /** True if writes through the API replace the objects of their keys. Otherwise each makes a new one, as in all releases. */
 export const writesToKeys = (load: ClientLoadSpec): boolean =>
   clientGroupsOf(load).some(({ skew, firstKey = 0 }) => skew !== undefined || firstKey > 0);
@@ -369,8 +399,10 @@ export interface ExperimentRunOutcome {
   timeline?: RunTimeline;
   /** The ways of a Pod and of a rollout. Only a variant's first seed keeps them. */
   waterfalls?: Waterfall[];
-  /** The writes and reads that were answered in each of equal parts of the run, per second. Only runs with faults have it. */
+  /** The writes and reads that were answered in each of equal parts of the run, per second. Only runs with faults or a scarce resource have it. */
   throughput?: { writes: number[]; reads: number[] };
+  /** By measure: its mean in each of those parts. A run has those that apply to it. */
+  overTime?: Record<string, number[]>;
   /** The indexes of the entries of `faults` that have acted. Results of 0.7.0 and before lack it. */
   actedFaults?: number[];
   /** How often each check has applied, and the parts that were models. Results of 0.7.0 and before lack both. */
@@ -391,7 +423,7 @@ export interface ExperimentRunOutcome {
   traceHash: string;
 }
 
-export type RunMeasures = Pick<ExperimentRunOutcome, 'values' | 'samples' | 'absent'>;
+export type RunMeasures = Pick<ExperimentRunOutcome, 'values' | 'samples' | 'absent' | 'overTime'>;
 
 /** Joins what the meters of one run have measured. An absent measure loses its values. */
 export function joinRunMeasures(...parts: (Partial<RunMeasures> | undefined)[]): RunMeasures {
@@ -400,7 +432,9 @@ export function joinRunMeasures(...parts: (Partial<RunMeasures> | undefined)[]):
     Object.fromEntries(
       parts.flatMap((part) => Object.entries(of(part ?? {}) ?? {})).filter(([name]) => !(name in absent)),
     );
+  const overTime = join((part) => part.overTime);
   return {
+    ...(Object.keys(overTime).length > 0 && { overTime }),
     values: join(({ values }) => values),
     samples: join(({ samples }) => samples),
     ...(Object.keys(absent).length > 0 && { absent }),

@@ -36,8 +36,8 @@ export class LoadPacer implements PhasedLoad {
   /** Each member's first write opens its session, which takes a second commit. */
   prime(): void {
     const { members, load } = this.#world;
-    const [group] = askingGroupsOf(this.#world);
-    const sessions = clientGroupsOf(load).some(asksWrites) ? group!.turns : [];
+    const { patience: _none, ...group } = askingGroupsOf(this.#world)[0]!;
+    const sessions = clientGroupsOf(load).some(asksWrites) ? group.turns : [];
     const readers = this.#sender.needsKeys ? clientGroupsOf(load).filter(asksReads) : [];
     const keys = new Set(
       readers.flatMap(({ keys, firstKey = 0 }) => Array.from({ length: keys }, (_, at) => firstKey + at)),
@@ -49,7 +49,7 @@ export class LoadPacer implements PhasedLoad {
     const next = (): void => {
       const { value } = writes.next();
       if (value === undefined) this.#priming -= 1;
-      else this.#sender.send({ ...value, kind: 'write', group: group! }, next);
+      else this.#sender.send({ ...value, kind: 'write', group }, next);
     };
     this.#priming = PRIMING_WRITERS;
     for (let writer = 0; writer < PRIMING_WRITERS; writer += 1) next();
@@ -61,7 +61,9 @@ export class LoadPacer implements PhasedLoad {
 
   /** The warm-up has requests of its own, so that those of the window do not depend on its length. */
   warmUp(): void {
-    this.#follow(this.#seed + 2 ** 31 + 1);
+    const { load } = this.#world;
+    const groups = (load.groups ?? []).map((group) => ({ ...group, changes: [] }));
+    this.#follow({ ...load, changes: [], groups }, this.#seed + 2 ** 31 + 1);
     for (const nextRequest of createWaitingClients(this.#world, this.#seed)) {
       const send = (): void => {
         if (this.#stream === undefined) return;
@@ -74,7 +76,7 @@ export class LoadPacer implements PhasedLoad {
 
   /** Begins the requests of the window, which go on until `stop`. */
   begin(): void {
-    this.#follow(this.#seed);
+    this.#follow(this.#world.load, this.#seed);
   }
 
   endWindow(): void {
@@ -85,10 +87,10 @@ export class LoadPacer implements PhasedLoad {
     this.#stream = undefined;
   }
 
-  #follow(seed: number): void {
+  #follow(load: ExperimentWorld['load'], seed: number): void {
     const sender = this.#sender;
     const startedMs = sender.nowMs();
-    const stream = generateLoadRequests({ ...this.#world, durationMs: Infinity }, seed);
+    const stream = generateLoadRequests({ ...this.#world, load, durationMs: Infinity }, seed);
     this.#stream = stream;
     const next = (): void => {
       const { value } = stream.next();

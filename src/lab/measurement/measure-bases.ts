@@ -14,6 +14,7 @@ const BASES = new Map<string, HasBase>([
   // That a load got no answer at all is a result.
   ...among('writes writesPerSecond', (_, { load }) => hasWrites(load)),
   ...among('reads readsPerSecond', (_, { load }) => hasReads(load)),
+  ...among('goodput finalGoodput sentPerSecond waitingRequests', (_, { load }) => hasWrites(load) || hasReads(load)),
   ...among('staleReads refusedReads', (one) => isAnyPositive(one, 'reads')),
   ...among('refusedWrites unknownWrites unavailableMs', (one) =>
     isAnyPositive(one, 'writes', 'refusedWrites', 'unknownWrites'),

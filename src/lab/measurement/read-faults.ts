@@ -62,7 +62,14 @@ function readMeasurementFault(
     subject,
     durationMs,
     effects,
-  }: { tier: ExperimentWorld['tier']; subject: LabCapabilities; durationMs: number; effects: FieldEffects },
+    places,
+  }: {
+    tier: ExperimentWorld['tier'];
+    subject: LabCapabilities;
+    durationMs: number;
+    effects: FieldEffects;
+    places: ReadonlyMap<string, readonly string[]>;
+  },
 ): FaultTimelineEntry {
   const members = tier === 'federation' ? own : ['leader', 'follower', ...own];
   const fault = field.fields(['at', 'every', 'for', 'by', 'loss', 'restart', 'draw', 'whom', ...EXPERIMENT_FAULTS]);
@@ -77,16 +84,22 @@ function readMeasurementFault(
   for (const one of named) if (!possible.includes(one)) fault[one].refuse(foreign);
   for (const one of drawn) if (!possible.includes(one)) fault.draw.fail(`has '${one}', which ${foreign}`);
   const [kind] = named;
-  const kinds = kind === undefined ? drawn : [kind];
   const whom = kind === undefined ? fault.whom : fault[kind];
+  const machinesOf = (name: string): string[] =>
+    places.get(name)?.filter((one) => own.includes(one)) ?? [agentNameOf(name)];
+  const groups =
+    kind === 'split' ? groupsOf(whom, own, machinesOf) : groupsAroundPlaces(kind, whom, { own, places, machinesOf });
+  const kinds = kind === undefined ? drawn : [groups.length > 0 ? 'split' : kind];
   const names = kinds.includes('bridge') ? ['any', ...own] : ['any', 'all', ...members];
-  const groups = kind === 'split' ? groupsOf(whom, own) : [];
-  const victims = kind === 'split' ? [] : whom.items().flatMap((one) => victimsOf(one, { names, own }));
+  const victims =
+    kinds[0] === 'split' && kind !== undefined
+      ? []
+      : whom.items().flatMap((one) => victimsOf(one, { names, own, places }));
   if (drawn.includes('split'))
     field.fail("cannot draw 'split', which names groups; draw 'bridge', or write it as 'split: …'");
   if (kinds.includes('bridge') && whom.isGiven && victims.length !== 1)
     whom.fail(`is ${whom.told}; it must name one, which reaches all others`);
-  if (kind === 'cut' && victims.length !== 2)
+  if (kind === 'cut' && groups.length === 0 && victims.length !== 2)
     whom.fail(`is ${whom.told}; it must name two, as [${members.slice(0, 2).join(', ')}]`);
   if (drawn.includes('cut') && victims.length < 2 && victims[0] !== 'all')
     fault.draw.noteIdle("has 'cut', which cuts nothing unless 'whom' names two");
@@ -135,22 +148,47 @@ function readMeasurementFault(
 }
 
 /** A number, a share, a minority or a majority stands for that many times `any`, which draws among the members. */
-function victimsOf(field: YamlField, { names, own }: { names: string[]; own: readonly string[] }): string[] {
+function victimsOf(
+  field: YamlField,
+  { names, own, places }: { names: string[]; own: readonly string[]; places: ReadonlyMap<string, readonly string[]> },
+): string[] {
   const text = agentNameOf(field.text(''));
   if (names.includes(text)) return [text];
-  if (!isVictimCount(text)) return [field.choice(names, 'any')];
+  const guests = places.get(text)?.filter((name) => own.includes(name));
+  if (guests?.length === 0) field.fail(`is '${text}', a place without a machine; name another`);
+  if (guests !== undefined) return guests;
+  if (!isVictimCount(text)) return [field.choice([...names, ...places.keys()], 'any')];
   const members = own.filter((name) => !isAgent(name)).length;
   const why = whyNoVictims(text, members);
   if (why !== undefined) field.fail(`is ${field.told}, but ${why}`);
   return Array.from({ length: countVictims(text, members) }, () => 'any');
 }
 
+/** The machines of a place that is isolated or cut off still reach each other, so such a fault is a `split`. */
+function groupsAroundPlaces(
+  kind: string | undefined,
+  whom: YamlField,
+  {
+    own,
+    places,
+    machinesOf,
+  }: { own: readonly string[]; places: ReadonlyMap<string, unknown>; machinesOf: (name: string) => string[] },
+): string[][] {
+  const named = kind === 'isolate' || kind === 'cut' ? whom.items().map((one) => one.text('')) : [];
+  if (!named.some((name) => places.has(name))) return [];
+  const parts = named.map(machinesOf);
+  if (parts.some((part) => part.length === 0 || !own.includes(part[0]!)) || (kind === 'cut' && parts.length !== 2))
+    whom.fail(`is ${whom.told}; it must name ${kind === 'cut' ? 'two' : 'only'} machines, or places that have one`);
+  const allBut = (left: readonly string[]): string[] => own.filter((name) => !left.includes(name));
+  return kind === 'cut' ? parts.map(allBut) : [...parts, allBut(parts.flat())];
+}
+
 /**
  * Reads groups such as `[n1 n2, n2 n3]`. Members can reach each other if they share a group; a member in no group is
  * isolated.
  */
-function groupsOf(field: YamlField, names: readonly string[]): string[][] {
-  const groups = field.items().map((group) => group.words().map(agentNameOf));
+function groupsOf(field: YamlField, names: readonly string[], machinesOf: (name: string) => string[]): string[][] {
+  const groups = field.items().map((group) => group.words().flatMap(machinesOf));
   const unknown = groups.flat().find((name) => !names.includes(name));
   if (unknown !== undefined || groups.length === 0)
     field.fail(`is ${field.told}; it must list groups of ${names.join(', ')}, as [n1 n2, n2 n3]`);

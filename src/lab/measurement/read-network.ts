@@ -6,9 +6,11 @@ import {
   type ExperimentLinkSpec,
   type ExperimentNetworkSpec,
   type ExperimentWorld,
+  type NetworkBandwidthSpec,
 } from './experiment.ts';
 import { inferDelays } from './inferred-delays.ts';
 import type { YamlField } from '#src/lab/fields.ts';
+import { readBandwidth, readCardBandwidths } from './read-bandwidth.ts';
 import { quantileOfSorted } from './statistics.ts';
 import type { LabCapabilities } from './tiers.ts';
 
@@ -28,8 +30,11 @@ export function readNetwork(
     tier,
     subject,
     isPlayed,
+    places,
     groupPlaces,
   }: {
+    /** It gains the groups of clients. */
+    places: Map<string, string[]>;
     groupPlaces: ReadonlyMap<string, YamlField>;
     names: readonly string[];
     tier: ExperimentWorld['tier'];
@@ -37,13 +42,20 @@ export function readNetwork(
     isPlayed: boolean;
   },
 ): ExperimentNetworkSpec {
-  const { links, betweenPlaces, ...fields } = top.network.fields(['delay', 'jitter', 'loss', 'betweenPlaces', 'links']);
+  const { links, betweenPlaces, bandwidth, ...fields } = top.network.fields([
+    'delay',
+    'jitter',
+    'loss',
+    'bandwidth',
+    'betweenPlaces',
+    'links',
+  ]);
   const common = conditionsOf(fields, DEFAULT_NETWORK, subject);
   if (tier === 'federation') {
     if (links.isGiven) links.refuse("belongs to 'tier: consensus' or 'tier: nodes': sites have equal links");
+    if (bandwidth.isGiven) bandwidth.refuse("belongs to 'tier: consensus' or 'tier: nodes'");
     if (common.delay !== undefined) fields.delay.fail('must be a time: sites know no other delays');
   }
-  const places = readPlaces(top.places, names);
   for (const [end, place] of isPlayed ? groupPlaces : []) {
     if (places.size === 0) place.refuse("names one of the 'places', and there are none");
     else places.get(place.choice([...places.keys()], ''))?.push(end);
@@ -68,8 +80,20 @@ export function readNetwork(
   /** The links whose delay the file gives. */
   const timed = new Set(betweenPlaces.isGiven ? all.keys() : []);
   const ends = [...places.keys(), ...names, CLIENTS];
+  const lines = new Map<string, NetworkBandwidthSpec['lines'][number]>();
+  const limit = (near: string, far: string, bytesPerSecond: number | undefined): void => {
+    if (bytesPerSecond === undefined) lines.delete(`${near} ${far}`);
+    else
+      lines.set(`${near} ${far}`, { from: places.get(near) ?? [near], to: places.get(far) ?? [far], bytesPerSecond });
+  };
   for (const field of links.items()) {
-    const { between, from, to, ...rest } = field.fields(['between', 'from', 'to', 'delay', 'jitter', 'loss']);
+    const {
+      between,
+      from,
+      to,
+      bandwidth: rate,
+      ...rest
+    } = field.fields(['between', 'from', 'to', 'delay', 'jitter', 'loss', 'bandwidth']);
     const conditions = conditionsOf(rest, common, subject);
     const [a = '', b = ''] = (between.isGiven ? between.items() : [from, to]).map((one) => one.choice(ends, ''));
     if (
@@ -80,6 +104,9 @@ export function readNetwork(
       field.fail("needs two members, as 'between: [n1, n2]', or 'from: n1' and 'to: n2' for one direction");
     if (rest.loss.isGiven && [a, b].includes(CLIENTS))
       rest.loss.refuse("is for nodes: a client's link only has a delay");
+    if (rate.isGiven) limit(a, b, readBandwidth(rate));
+    if (rate.isGiven && between.isGiven) limit(b, a, readBandwidth(rate));
+    if (rate.isGiven && Object.values(rest).every(({ isGiven }) => !isGiven)) continue;
     for (const { key, ...way } of [...pairsOf(a, b), ...(between.isGiven ? pairsOf(b, a) : [])]) {
       if (rest.delay.isGiven) timed.add(key);
       // An entry that only adds loss or jitter must not bring two places together.
@@ -91,6 +118,30 @@ export function readNetwork(
   }
   if (isPlayed && all.values().some((link) => link.loss > 0 && !(names.includes(link.from) && names.includes(link.to))))
     top.network.noteDefault("'loss' acts only between nodes: the links of clients have a delay, and lose nothing");
+  if (isPlayed) addInferredLinks({ all, timed }, { names, places, common, links });
+  const cards = readCardBandwidths(bandwidth, { names, places });
+  return {
+    ...common,
+    ...(all.size > 0 ? { links: [...all.values()] } : {}),
+    ...(Object.keys(cards).length + lines.size > 0 && { bandwidth: { cards, lines: [...lines.values()] } }),
+  };
+}
+
+/** Adds the links whose delay the file leaves out to `all`. Those in `timed` have theirs. */
+function addInferredLinks(
+  { all, timed }: { all: Map<string, ExperimentLinkSpec>; timed: ReadonlySet<string> },
+  {
+    names,
+    places,
+    common,
+    links,
+  }: {
+    names: readonly string[];
+    places: ReadonlyMap<string, string[]>;
+    common: Omit<ExperimentNetworkSpec, 'links'>;
+    links: YamlField;
+  },
+): void {
   const placeOf = (end: string): string | undefined => [...places].find(([, guests]) => guests.includes(end))?.[0];
   const isNear = (from: string, to: string): boolean => placeOf(from) === placeOf(to);
   const placed = [...places.values()].flat();
@@ -101,21 +152,20 @@ export function readNetwork(
     if (isNear(from, to) && [from, to].every((end) => names.includes(end) || placed.includes(end))) return common;
     return timed.has(`${to} ${from}`) ? all.get(`${to} ${from}`) : undefined;
   };
-  for (const { from, to, ...delay } of isPlayed ? inferDelays(linked, { nodes: names, known }) : [])
+  for (const { from, to, ...delay } of inferDelays(linked, { nodes: names, known }))
     if (delay.delayMs === Infinity)
       links.refuse(
         `has no way from ${placeOf(from) ?? from} to ${placeOf(to) ?? to}; add a link with a 'delay', or set 'network.betweenPlaces'`,
       );
     else if (!timed.has(`${from} ${to}`) && known(from, to) !== common)
       all.set(`${from} ${to}`, { ...delay, loss: all.get(`${from} ${to}`)?.loss ?? common.loss, from, to });
-  return { ...common, ...(all.size > 0 ? { links: [...all.values()] } : {}) };
 }
 
 /**
  * Reads `{ paris: n1 n2 clients, tokyo: [n3, a1] }`. A place may name nodes that the run lacks, so that one map serves
  * every number of members.
  */
-function readPlaces(field: YamlField, names: readonly string[]): Map<string, string[]> {
+export function readPlaces(field: YamlField, names: readonly string[]): Map<string, string[]> {
   const places = new Map<string, string[]>();
   const placed = new Set<string>();
   for (const [place, list] of field.entries()) {

@@ -9,8 +9,9 @@ import {
   type SchedulerWorkloadSpec,
 } from './experiment.ts';
 import type { FieldEffects } from './field-effects.ts';
+import { readBandwidth } from './read-bandwidth.ts';
 import { isTimedFault, MEASUREMENT_MS_MAX, readMeasurementFaults } from './read-faults.ts';
-import { locatedFile, readNetwork } from './read-network.ts';
+import { locatedFile, readNetwork, readPlaces } from './read-network.ts';
 import type { LabCapabilities, StoryCheckFields } from './tiers.ts';
 import { readClientLoad } from './read-load.ts';
 
@@ -83,7 +84,10 @@ export function readExperimentWorld(
   const durationMs = top.duration.duration(DEFAULT_DURATION_MS, { minMs: 1, maxMs: MEASUREMENT_MS_MAX });
   if (story !== undefined && top.pods.hasFields)
     top.pods.refuse("is the built-in workload, which 'setup' and 'story' replace; leave it out");
-  const { load, groupPlaces } = readClientLoad(top.load, { names, tier, durationMs, effects });
+  const network = top.network.hasFields ? top.network.entries() : undefined;
+  const hasBandwidth = network?.has('bandwidth') === true || network?.has('links') === true;
+  const { load, groupPlaces } = readClientLoad(top.load, { names, tier, durationMs, effects, hasBandwidth });
+  const places = readPlaces(top.places, nodes);
   const world: ExperimentWorld = {
     tier,
     ...(story && { story }),
@@ -94,16 +98,35 @@ export function readExperimentWorld(
     ...(top.leader.isGiven ? { leader: top.leader.choice(names, names[0] ?? 'n1') } : {}),
     ...(tier === 'scheduler' ? { workload: workloadOf(top.workload, subject, effects) } : {}),
     ...sites,
-    network: readNetwork(top, { names: nodes, tier, subject, isPlayed, groupPlaces }),
-    disk: { syncMs: top.disk.fields(['sync']).sync.duration(DEFAULT_SYNC_MS, { maxMs: 60_000 }) },
+    network: readNetwork(top, { names: nodes, tier, subject, isPlayed, places, groupPlaces }),
+    ...(tier === 'nodes' && places.size > 0 && { zones: zonesOf(places, nodes) }),
+    disk: diskOf(top.disk),
     ...(work && { work }),
     load,
-    faults: readMeasurementFaults(timedFaults, nodes, { tier, subject, durationMs, effects }),
+    faults: readMeasurementFaults(timedFaults, nodes, { tier, subject, durationMs, effects, places }),
     warmupMs: top.warmup.duration(warmupFor(variants), { maxMs: MEASUREMENT_MS_MAX }),
     durationMs,
   };
   if (story?.checked === undefined) requireAgentsOfSteps(world, top.story);
   return world;
+}
+
+function diskOf(field: YamlField): ExperimentWorld['disk'] {
+  const { sync, bandwidth } = field.fields(['sync', 'bandwidth']);
+  const bytesPerSecond = readBandwidth(bandwidth);
+  return { syncMs: sync.duration(DEFAULT_SYNC_MS, { maxMs: 60_000 }), ...(bytesPerSecond && { bytesPerSecond }) };
+}
+
+/** A place may have any name, and a label's value may not. */
+function zonesOf(places: ReadonlyMap<string, readonly string[]>, nodes: readonly string[]): Record<string, string> {
+  const zones = [...places].flatMap(([place, guests], at) => {
+    const zone = place
+      .slice(0, 63)
+      .replaceAll(/[^\w.-]/g, '-')
+      .replaceAll(/^[_.-]+|[_.-]+$/g, '');
+    return guests.filter((name) => nodes.includes(name)).map((name) => [name, zone || `place-${at + 1}`] as const);
+  });
+  return Object.fromEntries(zones);
 }
 
 /** As in other stories, these steps act on the nodes that run only Pods. Servers are for `faults`. */
@@ -171,13 +194,14 @@ function podsOf(field: YamlField, tier: ExperimentWorld['tier']): ExperimentWorl
 /** Reads `none`, `fitted`, or costs such as `{ message: 50us }`; those that are left out are the fitted ones. */
 function workOf(field: YamlField): WorkCosts | undefined {
   if (!field.hasFields) return field.choice(['none', 'fitted'], 'none') === 'none' ? undefined : FITTED_WORK_COSTS;
-  const { message, kilobyte, request, read, apply, turn } = field.fields([
+  const { message, kilobyte, request, read, apply, turn, queue } = field.fields([
     'message',
     'kilobyte',
     'request',
     'read',
     'apply',
     'turn',
+    'queue',
   ]);
   const hasTurns = turn.isGiven || !(request.isGiven || message.isGiven);
   return {
@@ -188,6 +212,7 @@ function workOf(field: YamlField): WorkCosts | undefined {
     ...((read.isGiven || !request.isGiven) && { readMs: read.duration(FITTED_WORK_COSTS.readMs, { maxMs: 1000 }) }),
     ...((apply.isGiven || !request.isGiven) && { applyMs: apply.duration(FITTED_WORK_COSTS.applyMs, { maxMs: 1000 }) }),
     ...(hasTurns && { turnMs: turn.duration(FITTED_WORK_COSTS.turnMs, { maxMs: 1000 }) }),
+    ...(queue.isGiven && queue.text('') !== 'none' && { queueMax: queue.number(1, { min: 1, max: 1e6, whole: true }) }),
   };
 }
 

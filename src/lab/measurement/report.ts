@@ -27,7 +27,9 @@ import {
   measureValuesByRun,
   type ExperimentResults,
 } from './results.ts';
-import { type LabVariant, worldOfVariant } from './experiment.ts';
+import { isScarce } from './overload.ts';
+import { parseBandwidth } from './read-bandwidth.ts';
+import { type ExperimentRunOutcome, type LabVariant, worldOfVariant } from './experiment.ts';
 import { drawTimeline } from '#src/lab/timeline.ts';
 import { renderTextBox } from '#src/lab/verdict/html.ts';
 import { waterfallFigures } from '#src/lab/waterfall/figure.ts';
@@ -128,7 +130,7 @@ export function buildReportFigures(results: ExperimentResults): Figure[] {
   return [
     ...figures,
     ...waterfallFigures(results),
-    ...throughputFigures(results, names),
+    ...figuresOverTime(results, names),
     timeLine(results, names),
     ...runTimelines(results),
   ].flatMap(({ drawing, ...figure }) => (drawing === undefined ? [] : [{ ...figure, drawing }]));
@@ -154,7 +156,10 @@ export function buildFigureFiles(results: ExperimentResults): { name: string; dr
 }
 
 /** The number in a varied value: `50ms`, `0.1`, `130 %`. Times are in ms. */
-function numberIn(text: string): number | undefined {
+function numberIn(text: string, field: string): number | undefined {
+  // In the units of their axes.
+  if (field.endsWith('.bandwidth'))
+    return parseBandwidth(text) && parseBandwidth(text)! / (field === 'disk.bandwidth' ? 1e6 : 125_000);
   const found = /^(-?\d+(?:\.\d+)?) ?(us|ms|s|m|h|%)?$/.exec(text);
   if (found === null) return undefined;
   return Number(found[1]) * (DURATION_UNITS_MS[found[2] as keyof typeof DURATION_UNITS_MS] ?? 1);
@@ -170,7 +175,7 @@ function curvesOf(results: ExperimentResults, measure: string, y: string): Drawi
   const valuesAlong = (axis: string): string[] => [...new Set(variants.map(({ factors }) => factors[axis] ?? ''))];
   const axis = axes.find((one) => {
     const values = valuesAlong(one);
-    return values.length > 2 && values.every((value) => numberIn(value) !== undefined);
+    return values.length > 2 && values.every((value) => numberIn(value, one) !== undefined);
   });
   if (axis === undefined) return undefined;
   const othersOf = (variant: LabVariant): string => legendOf(variant, axis);
@@ -178,7 +183,7 @@ function curvesOf(results: ExperimentResults, measure: string, y: string): Drawi
     const points = alike
       .filter((one) => disqualifyingOutcome(results, one.name) === undefined)
       .map((one) => ({
-        x: numberIn(one.factors[axis] ?? '') ?? 0,
+        x: numberIn(one.factors[axis] ?? '', axis) ?? 0,
         ...meanIntervalOfMeasure(measuredOutcomesOf(results, one.name), measure),
       }))
       .filter(({ mean }) => Number.isFinite(mean))
@@ -192,7 +197,7 @@ function curvesOf(results: ExperimentResults, measure: string, y: string): Drawi
       },
     ];
   });
-  const log = isSpacedLogarithmically(valuesAlong(axis).map((value) => numberIn(value) ?? 0));
+  const log = isSpacedLogarithmically(valuesAlong(axis).map((value) => numberIn(value, axis) ?? 0));
   return plotLines(series, { x: factorAxisLabel(axis), y, log });
 }
 
@@ -219,16 +224,16 @@ function gridOf(results: ExperimentResults, measure: string): Drawing | undefine
   });
 }
 
-/** Plots the reads and the writes that were answered each second, over time, as the mean of a variant's runs. */
-function throughputFigures(
+/** Plots the answered reads and writes over time, and with a scarce resource also the offered load and the queues. */
+function figuresOverTime(
   results: ExperimentResults,
   names: readonly string[],
 ): (Omit<Figure, 'drawing'> & { drawing: Drawing | undefined })[] {
-  const { experiment } = results;
-  return (['reads', 'writes'] as const).map((kind) => {
+  const { experiment, outcomes } = results;
+  const plot = (y: string, slotsOf: (run: ExperimentRunOutcome) => number[] | undefined): Drawing | undefined => {
     const series = names.flatMap((name): PlotSeries[] => {
-      const runs = measuredOutcomesOf(results, name).flatMap(({ throughput }) => throughput ?? []);
-      const sums = runs.reduce<number[]>((before, run) => run[kind].map((rate, at) => (before[at] ?? 0) + rate), []);
+      const runs = measuredOutcomesOf(results, name).filter((run) => slotsOf(run) !== undefined);
+      const sums = runs.reduce<number[]>((before, run) => slotsOf(run)!.map((one, at) => (before[at] ?? 0) + one), []);
       const { durationMs } = worldOfVariant(
         experiment,
         experiment.variants.find((one) => one.name === name),
@@ -238,13 +243,27 @@ function throughputFigures(
       );
       return points.some(([, mean]) => mean > 0) ? [{ name: legendIn(results, name), points }] : [];
     });
-    return {
+    return plotLines(series, { x: 'Time since the load began (s)', y });
+  };
+  const hasScarcity = experiment.variants.some((variant) => isScarce(worldOfVariant(experiment, variant)));
+  const measures = new Set([
+    ...experiment.measures,
+    ...(hasScarcity ? outcomes.flatMap(({ overTime = {} }) => Object.keys(overTime)) : []),
+  ]);
+  return [
+    ...[...measures].map((measure) => ({
+      name: `${measure}-over-time`,
+      title: `${definitionOfMeasure(measure)?.label} over time`,
+      text: 'The mean of all runs.',
+      drawing: plot(measureAxisLabel(measure), ({ overTime }) => overTime?.[measure]),
+    })),
+    ...(['reads', 'writes'] as const).map((kind) => ({
       name: `${kind}-over-time`,
       title: `Answered ${kind} over time`,
       text: 'The mean of all runs. A request counts at the time of its answer.',
-      drawing: plotLines(series, { x: 'Time since the load began (s)', y: `Answered ${kind} per second` }),
-    };
-  });
+      drawing: plot(`Answered ${kind} per second`, ({ throughput }) => throughput?.[kind]),
+    })),
+  ];
 }
 
 /** The number of variants whose timeline is drawn. */

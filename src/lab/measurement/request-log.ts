@@ -2,14 +2,15 @@
 import type { ExperimentRunOutcome, ExperimentWorld } from './experiment.ts';
 import type { TimelineRequest } from './timeline-data.ts';
 import { measuresOfGroups } from './measures.ts';
+import { isScarce, LevelOverTime, TIME_SLOTS } from './overload.ts';
 import { absentFor } from './phases.ts';
 
 const LONG_MS = 50;
 /** The one-way delays that a write can take without a fault. Through the API it may need a read first. */
 const API_TRIPS = 10;
 export const REPLICA_TRIPS = 5;
-/** The number of equal parts of a run for which its throughput is kept. */
-const THROUGHPUT_SLOTS = 100;
+/** `finalGoodput` is of this last part of `duration`. */
+const FINAL_SLOTS = TIME_SLOTS / 5;
 
 export type RequestResult = 'ok' | 'stale' | 'refused' | 'unknown';
 
@@ -33,7 +34,15 @@ export class RequestLog {
   readonly #answers = { write: 0, read: 0 };
   readonly #latenciesMs = { write: [] as number[], read: [] as number[] };
   readonly #groupSamples: Record<string, number[]> = {};
-  readonly #slots = { write: new Float64Array(THROUGHPUT_SLOTS), read: new Float64Array(THROUGHPUT_SLOTS) };
+  readonly #slots = {
+    write: new Float64Array(TIME_SLOTS),
+    read: new Float64Array(TIME_SLOTS),
+    sent: new Float64Array(TIME_SLOTS),
+  };
+  #sent = 0;
+  /** The requests that have not ended, those of the warm-up too. */
+  #waiting = 0;
+  readonly #waitingOverTime: LevelOverTime;
   readonly #unansweredMs: number[] = [];
   #unavailableMs = 0;
   /** The start of the first write since the last acknowledgement. */
@@ -46,6 +55,7 @@ export class RequestLog {
 
   constructor(world: ExperimentWorld, trips?: number) {
     this.#world = world;
+    this.#waitingOverTime = new LevelOverTime(world.durationMs);
     for (const name of measuresOfGroups(world.load)) this.#groupSamples[name] = [];
     this.#longMs = longWaitMsOf(world, trips);
   }
@@ -64,12 +74,21 @@ export class RequestLog {
     this.#endMs = nowMs;
   }
 
+  /** Counts each time that a request goes to a member. */
+  countSent(nowMs: number): void {
+    if (!this.#isInWindow(nowMs)) return;
+    this.#sent += 1;
+    this.#countInSlot('sent', nowMs);
+  }
+
   /** Returns the function that ends the request. */
   began(kind: 'write' | 'read', group: string, beganMs: number): (result: RequestResult, nowMs: number) => void {
     const isMeasured = this.#isInWindow(beganMs);
     if (isMeasured) this.#open += 1;
     if (kind === 'write') this.#waitingSinceMs ??= beganMs;
+    this.#countWaiting(1, beganMs);
     return (result, nowMs) => {
+      this.#countWaiting(-1, nowMs);
       const isAnswered = result === 'ok' || result === 'stale';
       if (isAnswered) this.#countAnswer(kind, { beganMs, nowMs });
       if (!isMeasured) return;
@@ -90,14 +109,18 @@ export class RequestLog {
   }
 
   /** Call it at the end of the drain, before the faults are healed. */
-  measures(): Pick<ExperimentRunOutcome, 'values' | 'samples' | 'throughput' | 'absent'> {
+  measures(): Pick<ExperimentRunOutcome, 'values' | 'samples' | 'throughput' | 'absent' | 'overTime'> {
     const { durationMs, faults } = this.#world;
     const { write: writeMs, read: readMs } = this.#latenciesMs;
     const { write: writes, read: reads } = this.#answers;
     const rateOf = (count: number): number => (count * 1000) / (this.#endMs - this.#zeroMs);
     const perSecond = (slots: Float64Array): number[] =>
-      Array.from(slots, (count) => Math.round((count * THROUGHPUT_SLOTS * 1000) / durationMs));
-    const hasThroughput = faults.length > 0 && this.requests.length > 0;
+      Array.from(slots, (count) => Math.round((count * TIME_SLOTS * 1000) / durationMs));
+    const hasScarcity = isScarce(this.#world);
+    const hasThroughput = (faults.length > 0 || hasScarcity) && this.requests.length > 0;
+    const waiting = this.#waitingOverTime.end(this.#endMs - this.#zeroMs);
+    const answers = this.#slots.write.map((count, at) => count + this.#slots.read[at]!);
+    const finalAnswers = answers.subarray(-FINAL_SLOTS).reduce((sum, count) => sum + count, 0);
     const openMs = Math.max(0, this.#endMs - (this.#waitingSinceMs ?? Infinity));
     return {
       values: {
@@ -105,12 +128,21 @@ export class RequestLog {
         reads,
         writesPerSecond: rateOf(writes),
         readsPerSecond: rateOf(reads),
+        goodput: rateOf(writes + reads),
+        finalGoodput: (finalAnswers * TIME_SLOTS * 1000) / (FINAL_SLOTS * durationMs),
+        sentPerSecond: rateOf(this.#sent),
+        waitingRequests: waiting.mean,
         ...this.#counts,
         unavailableMs: this.#unavailableMs + openMs,
       },
       samples: { unansweredMs: [...this.#unansweredMs], writeMs, readMs, ...this.#groupSamples },
       ...(openMs > 0 && { absent: absentFor('unansweredMs', 'no write was acknowledged any more') }),
       ...(hasThroughput && {
+        overTime: {
+          goodput: perSecond(answers),
+          sentPerSecond: perSecond(this.#slots.sent),
+          waitingRequests: waiting.slots,
+        },
         throughput: { writes: perSecond(this.#slots.write), reads: perSecond(this.#slots.read) },
       }),
     };
@@ -120,12 +152,20 @@ export class RequestLog {
     return atMs >= this.#zeroMs && atMs < this.#endMs;
   }
 
+  #countWaiting(by: number, nowMs: number): void {
+    this.#waiting += by;
+    this.#waitingOverTime.set(this.#waiting, Math.min(nowMs, this.#endMs) - this.#zeroMs);
+  }
+
+  #countInSlot(what: 'write' | 'read' | 'sent', nowMs: number): void {
+    const slot = Math.floor(((nowMs - this.#zeroMs) / this.#world.durationMs) * TIME_SLOTS);
+    if (slot < TIME_SLOTS) this.#slots[what][slot]! += 1;
+  }
+
   #countAnswer(kind: 'write' | 'read', { beganMs, nowMs }: { beganMs: number; nowMs: number }): void {
-    const { durationMs } = this.#world;
     if (this.#isInWindow(nowMs)) {
       this.#answers[kind] += 1;
-      const slot = Math.floor(((nowMs - this.#zeroMs) / durationMs) * THROUGHPUT_SLOTS);
-      if (slot < THROUGHPUT_SLOTS) this.#slots[kind][slot]! += 1;
+      this.#countInSlot(kind, nowMs);
     }
     if (kind === 'read') return;
     const sinceMs = this.#waitingSinceMs ?? nowMs;

@@ -6,6 +6,7 @@ import {
   type ClientGroupSpec,
   CLIENTS,
   type ExperimentWorld,
+  type LoadChange,
 } from './experiment.ts';
 import { hasDistances, memberTurnsOf } from './nearness.ts';
 
@@ -56,16 +57,28 @@ function* requestsOf(
   seed: number,
 ): Generator<LoadRequest, undefined, void> {
   const prng = createPrng(seed, `${group.stream}/load`);
-  const perSecond = group.writesPerSecond + group.readsPerSecond;
-  if (perSecond <= 0) return;
-  for (let atMs = 0; ;) {
-    atMs += (-Math.log(1 - prng.uint32() / 2 ** 32) * 1000) / perSecond;
-    if (atMs >= durationMs) return;
-    const kind = prng.uint32() / 2 ** 32 < group.writesPerSecond / perSecond ? 'write' : 'read';
-    const key = group.drawKey(prng);
-    const member = prng.below(members);
-    yield { atMs, kind, key, member: group.isSpread ? member : group.turns[0]!, group };
+  for (const { fromMs, toMs, writesPerSecond, readsPerSecond } of ratePeriodsOf(group)) {
+    const perSecond = writesPerSecond + readsPerSecond;
+    // These intervals have no memory, so each period may begin its own.
+    for (let atMs = fromMs; perSecond > 0;) {
+      atMs += (-Math.log(1 - prng.uint32() / 2 ** 32) * 1000) / perSecond;
+      if (atMs >= Math.min(toMs, durationMs)) break;
+      const kind = prng.uint32() / 2 ** 32 < writesPerSecond / perSecond ? 'write' : 'read';
+      const key = group.drawKey(prng);
+      const member = prng.below(members);
+      yield { atMs, kind, key, member: group.isSpread ? member : group.turns[0]!, group };
+    }
   }
+}
+
+/** Divides all time into periods in which the rates are constant. */
+export function ratePeriodsOf({ changes = [], ...usual }: ClientDemand): LoadChange[] {
+  const moments = [...new Set([0, ...changes.flatMap(({ fromMs, toMs }) => [fromMs, toMs])])].sort((a, b) => a - b);
+  return moments.map((fromMs, at) => {
+    const { writesPerSecond, readsPerSecond } =
+      changes.findLast((one) => one.fromMs <= fromMs && fromMs < one.toMs) ?? usual;
+    return { fromMs, toMs: moments[at + 1] ?? Infinity, writesPerSecond, readsPerSecond };
+  });
 }
 
 /**

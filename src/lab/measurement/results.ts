@@ -8,6 +8,7 @@ import {
   worldOfVariant,
 } from './experiment.ts';
 import { hasMeasureBase } from './measure-bases.ts';
+import { isScarce, OVERLOAD_MEASURES } from './overload.ts';
 import {
   groupedConfidenceInterval95,
   confidenceInterval95,
@@ -147,6 +148,8 @@ export function reportedMeasures({
   if (experiment.measures.length > 0) return experiment.measures;
   const measured = outcomes.filter(({ isHunt }) => isHunt !== true);
   const found = new Set(measured.flatMap(({ samples, values }) => [...Object.keys(samples), ...Object.keys(values)]));
+  if (!experiment.variants.some((variant) => isScarce(worldOfVariant(experiment, variant))))
+    for (const measure of OVERLOAD_MEASURES) found.delete(measure);
   return [...found].filter((measure) => measured.some((one) => valuesOfRun(one, measure).some((value) => value !== 0)));
 }
 

@@ -35,7 +35,9 @@ export function describeTargetLimits({ experiment, outcomes, origin }: Experimen
     !isReal &&
       experiment.namesWork !== true &&
       worlds.some(
-        ({ load, work }) => clientGroupsOf(load).some(({ clients }) => clients !== undefined) && work === undefined,
+        ({ load, work, network, disk }) =>
+          clientGroupsOf(load).some(({ clients }) => clients !== undefined) &&
+          (work ?? network.bandwidth ?? disk.bytesPerSecond) === undefined,
       ) &&
       "work takes no time in the simulator, so real nodes answer waiting clients less often; 'work: fitted' changes that",
   ].filter((note) => note !== false);

@@ -19,6 +19,7 @@ import {
   type ExperimentResults,
   whyMeasureIsAbsent,
 } from './results.ts';
+import { isScarce, OVERLOAD_MEASURES } from './overload.ts';
 import { describeDepartures } from './departures.ts';
 import { describeFormerDistortions } from './former-distortions.ts';
 
@@ -162,7 +163,11 @@ function notesOn(results: ExperimentResults, name: string): string[] {
   const unread = shown.some((one) => one.startsWith('readMs')) ? sum('refusedReads') : 0;
   const isUnanswered = hasWrites(world.load) && outcomes.length > 0 && sum('writes') === 0;
   const lacking =
-    measures.length > 0 ? measures : [...new Set(outcomes.flatMap(({ absent = {} }) => Object.keys(absent)))];
+    measures.length > 0
+      ? measures
+      : [...new Set(outcomes.flatMap(({ absent = {} }) => Object.keys(absent)))].filter(
+          (one) => isScarce(world) || !OVERLOAD_MEASURES.includes(one),
+        );
   const describeEmpty = (measure: string): string => {
     const { length } = outcomes.filter(({ absent }) => absent?.[measure] !== undefined);
     return length === 0

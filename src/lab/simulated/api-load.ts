@@ -3,6 +3,7 @@
  * planned time, or by a client that waits for its answers, to one node after another until one responds. The responses are checked like any other history in the
  * simulator.
  */
+import { ClientRetries, PATIENT_CLIENT_MS, type RequestTry } from '#src/lab/measurement/client-retries.ts';
 import { type ClientRequest, LoadPacer } from '#src/lab/measurement/load-pacer.ts';
 import { memberOfAttempt } from '#src/lab/measurement/requests.ts';
 import { type ExperimentWorld, writesToKeys } from '#src/lab/measurement/experiment.ts';
@@ -19,13 +20,17 @@ import type { ExperimentApi } from './experiment-api.ts';
 
 const path = '/api/v1/namespaces/default/configmaps';
 const retryMs = 50;
-/** The time after which a client stops retrying a request. */
-const giveUpMs = 10_000;
+const TOO_MANY_REQUESTS = 429;
 
 interface Stored {
   metadata: { name: string; resourceVersion: string };
   data?: { token?: string };
 }
+
+/** One try of a request, which is over at `endMs`. */
+type Try = ClientRequest & RequestTry & { endMs: number };
+
+const isShed = ({ timeoutMs }: Try, status: number): boolean => timeoutMs !== undefined && status === TOO_MANY_REQUESTS;
 
 export class ApiLoadGenerator {
   readonly log: RequestLog;
@@ -49,10 +54,20 @@ export class ApiLoadGenerator {
     this.#host = host;
     this.#prefix = prefix;
     this.#revisions = writesToKeys(world.load) ? new Map() : undefined;
-    this.pacer = new LoadPacer(world, seed, {
+    const time = {
       nowMs: () => host.nowMs(),
-      after: (delayMs, fire) => void host.wait(delayMs).then(fire),
-      send: (request, ended) => void this.#ask(request).then(ended),
+      after: (delayMs: number, fire: () => void) => void host.wait(delayMs).then(fire),
+    };
+    const retries = new ClientRetries(this.log, seed, {
+      ...time,
+      ask: (request, one, ended) => {
+        const endMs = host.nowMs() + (one.timeoutMs ?? PATIENT_CLIENT_MS);
+        void this.#ask({ ...request, ...one, endMs }).then(ended);
+      },
+    });
+    this.pacer = new LoadPacer(world, seed, {
+      ...time,
+      send: (request, ended) => retries.send(request, ended),
       needsKeys: true,
     });
   }
@@ -68,26 +83,35 @@ export class ApiLoadGenerator {
     return checkClientHistory({ writes: this.#writes, reads: this.#reads, watches: [], finals }, applied);
   }
 
-  async #ask(request: ClientRequest): Promise<void> {
+  async #ask(request: Try): Promise<RequestResult> {
     this.#open += 1;
     this.#sent += 1;
-    const record = this.log.began(request.kind, request.group.name, this.#host.nowMs());
     const write = (): Promise<RequestResult> =>
       this.#revisions
         ? this.#replace(request, this.#revisions)
         : this.#create(request, `${this.#prefix}-${this.#sent}`);
     const result = await (request.kind === 'write' ? write() : this.#read(request, this.#world.load.reads === 'local'));
-    record(result, this.#host.nowMs());
     this.#open -= 1;
+    return result;
   }
 
   #send(
-    request: ClientRequest,
+    request: Try,
     attempt: number,
     sent: { method: string; path: string; body?: object; type?: string },
   ): ReturnType<ExperimentApi['call']> {
-    const options = { isOfUser: false, end: request.group.end };
-    return this.#host.call(memberOfAttempt(request, attempt), sent.method, sent.path, sent.body, sent.type, options);
+    const nowMs = this.#host.nowMs();
+    const timeoutMs = request.timeoutMs && Math.ceil(request.endMs - nowMs);
+    const options = { isOfUser: false, end: request.group.end, ...(timeoutMs && { timeoutMs }) };
+    this.log.countSent(nowMs);
+    return this.#host.call(
+      memberOfAttempt(request, request.firstTurn + attempt),
+      sent.method,
+      sent.path,
+      sent.body,
+      sent.type,
+      options,
+    );
   }
 
   /** Adds a write to the history, and returns it with its object. */
@@ -117,13 +141,12 @@ export class ApiLoadGenerator {
     return write.revision;
   }
 
-  async #replace(request: ClientRequest, revisions: Map<string, number>): Promise<RequestResult> {
+  async #replace(request: Try, revisions: Map<string, number>): Promise<RequestResult> {
     const host = this.#host;
     const key = `${this.#prefix}-${request.key}`;
     const apply = { method: 'PATCH', path: `${path}/${key}?fieldManager=lab`, type: 'application/apply-patch+yaml' };
-    const endMs = host.nowMs() + giveUpMs;
     let mayHaveHappened = false;
-    for (let turn = 0; host.nowMs() < endMs; turn += 1) {
+    for (let turn = 0; host.nowMs() < request.endMs; turn += 1) {
       // Each attempt is a write of its own, since an unanswered one may take effect beside the next.
       const { write, body } = this.#beginWrite(key, `t-${this.#writes.length}`);
       const answer = await this.#send(request, turn, { ...apply, body });
@@ -131,22 +154,22 @@ export class ApiLoadGenerator {
         revisions.set(key, Math.max(revisions.get(key) ?? 0, this.#acknowledge(write, answer.body)));
         return 'ok';
       }
+      if (isShed(request, answer.status)) break;
       if (answer.status < 400 || answer.status >= 500) mayHaveHappened = true;
       await host.wait(retryMs);
     }
     return mayHaveHappened ? 'unknown' : 'refused';
   }
 
-  async #create(request: ClientRequest, key: string): Promise<RequestResult> {
+  async #create(request: Try, key: string): Promise<RequestResult> {
     const host = this.#host;
     const { write, body } = this.#beginWrite(key, `t-${key}`);
-    const { invokedMs } = write;
     let mayHaveHappened = false;
-    for (let turn = 0; host.nowMs() - invokedMs < giveUpMs; turn += 1) {
+    for (let turn = 0; host.nowMs() < request.endMs; turn += 1) {
       const answer = await this.#send(request, turn, { method: 'POST', path, body });
       // An earlier, unanswered attempt has already created the object, at an unknown time.
       mayHaveHappened ||= answer.status === 409;
-      if (answer.status === 409) break;
+      if (answer.status === 409 || isShed(request, answer.status)) break;
       if (answer.status === 201) {
         this.#known.push({ key, revision: this.#acknowledge(write, answer.body) });
         return 'ok';
@@ -166,12 +189,12 @@ export class ApiLoadGenerator {
   }
 
   /** With `isLocal`, reads the queried node's own state (resourceVersion=0), which may be stale. */
-  async #read(request: ClientRequest, isLocal: boolean): Promise<RequestResult> {
+  async #read(request: Try, isLocal: boolean): Promise<RequestResult> {
     const host = this.#host;
     const wanted = this.#objectToRead(request);
     const { key } = wanted;
     const invokedMs = host.nowMs();
-    for (let turn = 0; host.nowMs() - invokedMs < giveUpMs; turn += 1) {
+    for (let turn = 0; host.nowMs() < request.endMs; turn += 1) {
       const { status, body } = await this.#send(request, turn, {
         method: 'GET',
         path: `${path}/${key}${isLocal ? '?resourceVersion=0' : ''}`,
@@ -182,6 +205,7 @@ export class ApiLoadGenerator {
         if (!isLocal) this.#reads.push({ type: 'read', client: 'lab', key, invokedMs, completedMs, ...found });
         return found.revision < wanted.revision ? 'stale' : 'ok';
       }
+      if (isShed(request, status)) break;
       await host.wait(retryMs);
     }
     return 'refused';

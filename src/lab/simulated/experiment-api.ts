@@ -2,6 +2,7 @@
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import type { ExperimentWorld } from '#src/lab/measurement/experiment.ts';
 import { ExperimentLinks } from '#src/lab/measurement/links.ts';
+import { CLIENT_HEAD_BYTES, type ExperimentBandwidths } from './bandwidths.ts';
 
 /** `turn` is the index of a member, modulo the number of members. */
 export interface ExperimentApi {
@@ -15,7 +16,7 @@ export interface ExperimentApi {
     body?: unknown,
     type?: string,
     /** A story's request may be refused with any 4xx, which is then no fault of the cluster. `end` is that of a group of clients. */
-    options?: { isOfUser: boolean; end?: string },
+    options?: { isOfUser: boolean; end?: string; timeoutMs?: number },
   ): Promise<{ status: number; body: unknown }>;
   /** Sends a GET whose response is a stream, as a watch is. Rejects if the member does not respond. */
   open(turn: number, path: string): Promise<HttpStreamingResponse>;
@@ -32,21 +33,30 @@ export const contentTypeOf = (method: string): string =>
  */
 export function placeClients(
   api: Omit<ExperimentApi, 'travelBack'>,
-  world: ExperimentWorld,
-  seed: number,
+  { world, seed }: { world: ExperimentWorld; seed: number },
+  bandwidths?: ExperimentBandwidths,
 ): ExperimentApi {
   const links = new ExperimentLinks(world, seed);
-  const travel = async (turn: number, way: 'request' | 'answer', end?: string): Promise<void> => {
-    const delayMs = links.clientDelayMs({ member: `n${(turn % world.members) + 1}`, end }, way, api.nowMs());
+  /** Only the clients of `load` have an `end`. The watches and steps of a story are instruments, and use no bandwidth. */
+  const travel = async (
+    turn: number,
+    way: 'request' | 'answer',
+    { end, body }: { end?: string | undefined; body?: unknown } = {},
+  ): Promise<void> => {
+    const member = `n${(turn % world.members) + 1}`;
+    const flow = end === undefined ? undefined : bandwidths?.clientFlow({ member, end }, way);
+    if (flow !== undefined)
+      await new Promise<void>((sent) => flow.send(CLIENT_HEAD_BYTES + (JSON.stringify(body)?.length ?? 0), sent));
+    const delayMs = links.clientDelayMs({ member, end }, way, api.nowMs());
     if (delayMs > 0) await api.wait(delayMs);
   };
   return {
     ...api,
     async call(turn, ...request) {
-      const [, , , , options] = request;
-      await travel(turn, 'request', options?.end);
+      const [, , body, , options] = request;
+      await travel(turn, 'request', { end: options?.end, body });
       const answer = await api.call(turn, ...request);
-      await travel(turn, 'answer', options?.end);
+      await travel(turn, 'answer', { end: options?.end, body: answer.body });
       return answer;
     },
     travelBack: (turn) => travel(turn, 'answer'),

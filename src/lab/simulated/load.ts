@@ -7,6 +7,7 @@
 import type { ClientLoadSpec, ExperimentRunEnding, ExperimentWorld } from '#src/lab/measurement/experiment.ts';
 import { type ClientRequest, LoadPacer } from '#src/lab/measurement/load-pacer.ts';
 import { memberOfAttempt } from '#src/lab/measurement/requests.ts';
+import { ClientRetries, PATIENT_CLIENT_MS, type RequestTry } from '#src/lab/measurement/client-retries.ts';
 import type { ExperimentLinks } from '#src/lab/measurement/links.ts';
 import { REPLICA_TRIPS, RequestLog, type RequestResult } from '#src/lab/measurement/request-log.ts';
 import { keyedReadOptions } from '#src/sim/cores/host.ts';
@@ -17,18 +18,19 @@ import { decodeTextValue, encodeTextValue } from '#src/sim/consensus/clients.ts'
 import type { RaftGroupProcess } from '#src/sim/consensus/group-state.ts';
 import type { SimRaftGroup } from '#src/sim/consensus/group.ts';
 import { countRunCheck } from '#src/sim/run-checks.ts';
+import { CLIENT_HEAD_BYTES, type ExperimentBandwidths } from './bandwidths.ts';
 
-/** The time after which a client stops retrying a request. */
-const giveUpMs = 10_000;
 const retryMs = 20;
 const noticeMs = 25;
 
 type Asked = RaftGroupProcess & { replica: Replica };
+type Asking = RequestTry & { ended: (result: RequestResult) => void };
 
 export class RaftGroupLoadGenerator {
   readonly log: RequestLog;
   readonly pacer: LoadPacer;
   readonly #links: ExperimentLinks;
+  readonly #bandwidths: ExperimentBandwidths | undefined;
   readonly #group: SimRaftGroup;
   readonly #load: ClientLoadSpec;
   /** The newest revision that any client knows, by key. */
@@ -39,15 +41,27 @@ export class RaftGroupLoadGenerator {
   readonly #open = new Map<number, { asked: Asked | undefined; lost: () => void }>();
   #asked = 0;
 
-  constructor(group: SimRaftGroup, { world, seed }: { world: ExperimentWorld; seed: number }, links: ExperimentLinks) {
+  constructor(
+    group: SimRaftGroup,
+    { world, seed }: { world: ExperimentWorld; seed: number },
+    { links, bandwidths }: { links: ExperimentLinks; bandwidths: ExperimentBandwidths | undefined },
+  ) {
+    this.#bandwidths = bandwidths;
     this.#group = group;
     this.#load = world.load;
     this.#links = links;
     this.log = new RequestLog(world, REPLICA_TRIPS);
-    this.pacer = new LoadPacer(world, seed, {
+    const time = {
       nowMs: () => group.world.nowMs(),
-      after: (delayMs, fire) => void group.world.after(delayMs, fire),
-      send: (request, ended) => this.#begin(request, ended),
+      after: (delayMs: number, fire: () => void) => void group.world.after(delayMs, fire),
+    };
+    const retries = new ClientRetries(this.log, seed, {
+      ...time,
+      ask: (request, one, ended) => this.#begin(request, { ...one, ended }),
+    });
+    this.pacer = new LoadPacer(world, seed, {
+      ...time,
+      send: (request, ended) => retries.send(request, ended),
       needsKeys: false,
     });
     this.#noticeDeaths();
@@ -63,14 +77,14 @@ export class RaftGroupLoadGenerator {
     return this.#open.size === 0;
   }
 
-  #begin(request: ClientRequest, ended: () => void): void {
+  #begin(request: ClientRequest, asking: Asking): void {
     this.#asked += 1;
     const key = `d/k${request.key}`;
-    if (request.kind === 'write') this.#write(request, key, ended);
-    else this.#read(request, key, ended);
+    if (request.kind === 'write') this.#write(request, key, asking);
+    else this.#read(request, key, asking);
   }
 
-  #write(request: ClientRequest, key: string, ended: () => void): void {
+  #write(request: ClientRequest, key: string, asking: Asking): void {
     const token = String(this.#asked);
     const put = { type: 'put', key, ...encodeTextValue(token, this.#load.valueBytes) } as const;
     this.#ask(request, {
@@ -80,11 +94,11 @@ export class RaftGroupLoadGenerator {
         if (result?.ok === true) this.#know(key, result.revisions[0] ?? 0, token);
         return 'ok';
       },
-      ended,
+      ...asking,
     });
   }
 
-  #read(request: ClientRequest, key: string, ended: () => void): void {
+  #read(request: ClientRequest, key: string, asking: Asking): void {
     const isLocal = this.#load.reads === 'local';
     const newest = this.#newest.get(key) ?? 0;
     this.#ask(request, {
@@ -106,7 +120,7 @@ export class RaftGroupLoadGenerator {
         if (token !== undefined) this.#know(key, revision, token);
         return revision < newest ? 'stale' : 'ok';
       },
-      ended,
+      ...asking,
     });
   }
 
@@ -129,10 +143,11 @@ export class RaftGroupLoadGenerator {
       ask,
       done,
       ended,
-    }: {
+      firstTurn,
+      timeoutMs,
+    }: Asking & {
       ask: (replica: Replica, deadlineMs: number) => Promise<T>;
       done: (value: T) => RequestResult;
-      ended: () => void;
     },
   ): void {
     const group = this.#group;
@@ -140,57 +155,69 @@ export class RaftGroupLoadGenerator {
     const { kind } = request;
     const id = this.#asked;
     const beganMs = world.nowMs();
-    const record = this.log.began(kind, request.group.name, beganMs);
     const end = (conclude: () => RequestResult): void => {
-      if (!this.#open.delete(id)) return;
-      record(conclude(), world.nowMs());
-      ended();
+      if (this.#open.delete(id)) ended(conclude());
     };
+    const { valueBytes } = this.#load;
     const attempt = (turn: number): void => {
-      const leftMs = beganMs + giveUpMs - world.nowMs();
+      const leftMs = beganMs + (timeoutMs ?? PATIENT_CLIENT_MS) - world.nowMs();
       if (leftMs <= 0) return end(() => 'refused');
       const again = (): void => void world.after(retryMs, () => attempt(turn + 1));
       const nodes = [...group.nodes.values()];
       const { id: member, process } = nodes[memberOfAttempt(request, turn)]!;
       const asked = process?.replica === undefined ? undefined : (process as Asked);
       let isOver = false;
-      const refused = (isKnown: boolean): void => {
+      const refused = (code?: string): void => {
         if (isOver) return;
         isOver = true;
-        if (kind === 'read' || isKnown) again();
+        if (code === OVERLOADED && timeoutMs !== undefined) end(() => 'refused');
+        else if (kind === 'read' || REFUSALS.includes(code ?? '')) again();
         else end(() => 'unknown');
       };
-      this.#open.set(id, { asked, lost: () => refused(false) });
+      this.#open.set(id, { asked, lost: () => refused() });
       if (asked === undefined) return again();
       const link = { member, end: request.group.end };
-      const answer = (act: () => void): void => this.#travel(link, 'answer', act);
+      const answer = (bytes: number, act: () => void): void => this.#travel(link, { way: 'answer', bytes }, act);
       const begin = (): void =>
         asked.clock.run(() => {
-          ask(asked.replica, leftMs).then(
-            (value) => answer(() => end(() => done(value))),
-            (error: unknown) => answer(() => refused(isFault(error) && REFUSALS.includes(error.code))),
+          // The member does not know the timeout of its client.
+          ask(asked.replica, timeoutMs === undefined ? leftMs : Math.max(leftMs, PATIENT_CLIENT_MS)).then(
+            (value) => answer(kind === 'read' ? valueBytes : 0, () => end(() => done(value))),
+            (error: unknown) => answer(0, () => refused(isFault(error) ? error.code : undefined)),
           );
         });
       const { work } = group.network;
-      this.#travel(link, 'request', () => {
+      this.log.countSent(world.nowMs());
+      this.#travel(link, { way: 'request', bytes: kind === 'write' ? valueBytes : 0 }, () => {
         if (work === undefined) begin();
+        else if (work.isFull(member)) answer(0, () => refused(OVERLOADED));
         else if (kind === 'read') work.read(member, begin);
-        else work.request(member, { count: 1, bytes: this.#load.valueBytes }, begin);
+        else work.request(member, { count: 1, bytes: valueBytes }, begin);
       });
     };
-    attempt(0);
+    attempt(firstTurn);
   }
 
-  #travel(link: { member: string; end: string }, way: 'request' | 'answer', arrive: () => void): void {
+  #travel(
+    link: { member: string; end: string },
+    { way, bytes }: { way: 'request' | 'answer'; bytes: number },
+    arrive: () => void,
+  ): void {
     const { world } = this.#group;
-    const delayMs = this.#links.clientDelayMs(link, way, world.nowMs());
-    if (delayMs === 0) arrive();
-    else world.after(delayMs, arrive);
+    const sent = (): void => {
+      const delayMs = this.#links.clientDelayMs(link, way, world.nowMs());
+      if (delayMs === 0) arrive();
+      else world.after(delayMs, arrive);
+    };
+    const flow = this.#bandwidths?.clientFlow(link, way);
+    if (flow === undefined) sent();
+    else flow.send(CLIENT_HEAD_BYTES + bytes, sent);
   }
 }
 
+const OVERLOADED = 'REPLICA_OVERLOADED';
 /** The fault codes that guarantee that nothing was proposed. */
-const REFUSALS = ['REPLICA_NO_LEADER', 'REPLICA_OVERLOADED', 'REPLICA_NOT_READY', 'REPLICA_VERSION'];
+const REFUSALS = ['REPLICA_NO_LEADER', OVERLOADED, 'REPLICA_NOT_READY', 'REPLICA_VERSION'];
 
 /**
  * The settings of a replica, of complete nodes or of a federation (`tier`) that an experiment can change; in ms unless

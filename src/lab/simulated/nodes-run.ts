@@ -17,13 +17,14 @@ import { CheckedStoryRun } from '#src/lab/story/checked-run.ts';
 import { STORY_MACHINE } from '#src/lab/story/simulated-nodes.ts';
 import { Fault } from '#src/base/fault.ts';
 import { measureFaults } from '#src/lab/measurement/fault-measures.ts';
+import { measureRecovery } from '#src/lab/measurement/overload.ts';
 import { buildRunTimeline } from '#src/lab/measurement/run-timeline.ts';
 import { MeasuredStory } from '#src/lab/story/measured-story.ts';
-import type { SimCluster } from '#src/sim/cluster.ts';
 import { describePlayedFault, FaultInjector } from '#src/sim/fault-injector.ts';
 import type { SimViolation } from '#src/sim/history.ts';
 import { haveSameAppliedIndex, readFinalNodeStates } from '#src/sim/sim.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
+import { QueueMeter } from './queue-meter.ts';
 import { ApiLoadGenerator } from './api-load.ts';
 import { ConsensusMeter } from './consensus-meter.ts';
 import type { ExperimentApi } from './experiment-api.ts';
@@ -39,6 +40,8 @@ import { manifestsOfStory } from '#src/sim/story/steps.ts';
 const whyMax = 3;
 /** The time after the end of the run within which all nodes must reach the same state. */
 const levelMs = 60_000;
+/** Before that, the members get this time for the requests that an overload has left in their queues. */
+const backlogMs = 3_600_000;
 
 type Measured = Omit<
   ExperimentRunOutcome,
@@ -112,8 +115,10 @@ async function measure(
   const load = new ApiLoadGenerator(api, run, 'lab');
   const observed = observer?.(replicas, sim.world.nowMs() + world.warmupMs);
   faults.onBegin = (fault) => observed?.fault(describePlayedFault(fault));
+  let queues = undefined as QueueMeter | undefined;
   sim.checks.push(() => {
     meter.sample();
+    queues?.sample();
     observed?.sample();
   });
   const clock: RunClock = {
@@ -134,12 +139,14 @@ async function measure(
   const beganMs = sim.world.nowMs();
   for (const one of [meter, cluster.waterfall]) one?.begin();
   load.log.begin(beganMs);
+  queues = new QueueMeter(sim.world, world, cluster);
   const ceased = watchFields(cluster, run);
   faults.start(generateTimedFaults(world, seed));
   runInBackground(sim, workload.play());
   pacer?.begin();
   await passWindow(world, clock, () => workload.isSettled());
   meter.end();
+  const queued = queues.end();
   load.log.end(clock.nowMs());
   workload.endWindow();
   const isSettled = (): boolean =>
@@ -149,13 +156,15 @@ async function measure(
   const { throughput, ...clients } = load.log.measures();
   const { leaders, adaptations, ...consensus } = meter.measures(load.log.writes);
   faults.heal();
-  if (pacer && !isBroken()) await judge(sim, load);
+  cluster.bandwidths?.lift();
+  if (pacer && !isBroken()) await judge(cluster, load);
 
   const ways = cluster.waterfall?.measures(run.variant);
   const injected = measureFaults(faults, { beganMs, durationMs: world.durationMs });
+  const recovery = measureRecovery(world, { requests: load.log.requests, faults: injected.timeline });
   return {
     ...ways,
-    ...joinRunMeasures(injected, pods, ways, pacer && clients, consensus),
+    ...joinRunMeasures(injected, pods, ways, pacer && clients, consensus, queued, recovery),
     ...(throughput && { throughput }),
     gaps,
     leaders,
@@ -179,7 +188,8 @@ export function endingOfFullNodeRun(
  * Checks the clients' responses against the final state, once every request has been answered and all nodes have the
  * same state.
  */
-async function judge(cluster: SimCluster, load: ApiLoadGenerator): Promise<void> {
+async function judge({ sim: cluster, work }: ExperimentCluster, load: ApiLoadGenerator): Promise<void> {
+  if ((work?.queuedRequests ?? 0) > 0) await cluster.pass(backlogMs, () => work!.queuedRequests === 0);
   const isMended = (): boolean =>
     load.isIdle() &&
     cluster.nodes.every(({ process }) => process?.stage === 'running') &&

@@ -21,11 +21,13 @@ import { keepsSlowLeader } from '#src/lab/simulated/fixed-conditions.ts';
 import { drain, type RunClock, warmUp, whyLeaderIsAnother } from '#src/lab/measurement/phases.ts';
 import { measureFaults } from '#src/lab/measurement/fault-measures.ts';
 import { ExperimentLinks } from '#src/lab/measurement/links.ts';
+import { measureRecovery } from '#src/lab/measurement/overload.ts';
 import { buildRunTimeline } from '#src/lab/measurement/run-timeline.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { walSegmentBytesDefault } from '#src/consensus/wal/wal.ts';
-import { SimRaftGroup } from '#src/sim/consensus/group.ts';
+import { createSimWorld } from '#src/sim/clock.ts';
+import { SimRaftGroup, type SimRaftGroupOptions } from '#src/sim/consensus/group.ts';
 import type { ConsensusSimParams } from '#src/sim/consensus/knobs.ts';
 import { calmPeerNetworkQuality } from '#src/sim/consensus/network.ts';
 import type { CoreMaker } from '#src/sim/cores/core.ts';
@@ -34,6 +36,8 @@ import type { SimHost } from '#src/sim/engine.ts';
 import { describePlayedFault, FaultInjector } from '#src/sim/fault-injector.ts';
 import { ProcessWork } from '#src/sim/process-work.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
+import { BANDWIDTH_MODEL, ExperimentBandwidths } from './bandwidths.ts';
+import { QueueMeter } from './queue-meter.ts';
 import { ConsensusMeter, replicaSettingsOf } from './consensus-meter.ts';
 import { createGroupFaultTarget, hashFaultsOfGroup } from './faults.ts';
 import { RaftGroupLoadGenerator, runEndingForViolations, formatViolationReasons } from './load.ts';
@@ -61,20 +65,14 @@ export async function runConsensusExperiment(
 ): Promise<ExperimentRunOutcome> {
   const { world, variant, seed } = run;
   let hasBegun = false;
-  const group = groupFor(run, { rules, host, core, hasBegun: () => hasBegun });
-  const links = new ExperimentLinks(world, seed);
-  const work = world.work && new ProcessWork(group.world, world.work, [...group.nodes.keys()]);
-  group.network.work = work;
-  if (work) group.models.add('the cost of work');
-  // The network numbers members as it first meets them, and link conditions number them by name.
-  for (const id of group.nodes.keys()) group.network.place(id);
-  group.network.conditions = links;
+  const { group, links, work, bandwidths } = foundGroup(run, { rules, host, core, hasBegun: () => hasBegun });
   const faults = new FaultInjector<TimedFault>(createGroupFaultTarget(group, links), (leader) =>
     membersNearestTo(leader, world),
   );
   faults.onHit = hashFaultsOfGroup(group, world.durationMs);
-  const load = new RaftGroupLoadGenerator(group, run, links);
+  const load = new RaftGroupLoadGenerator(group, run, { links, bandwidths });
   const meter = new ConsensusMeter(observeRaftGroup(group), run, { work, links });
+  let queues = undefined as QueueMeter | undefined;
   const after = host.watch?.(group);
   const observer = host.observer?.(observeRaftGroup(group), world.warmupMs);
   faults.onBegin = (fault) => observer?.fault(describePlayedFault(fault));
@@ -86,6 +84,7 @@ export async function runConsensusExperiment(
     after?.();
     observer?.sample();
     meter.sample();
+    queues?.sample();
   };
   const isBroken = (): boolean => group.violations.length > 0 || group.steps > stepsMax;
   const clock: RunClock = {
@@ -104,27 +103,31 @@ export async function runConsensusExperiment(
   const beganMs = clock.nowMs();
   const whyNotStarted = whyLeaderIsAnother(world, meter.leader) ?? unready;
   meter.begin();
+  queues = new QueueMeter(group.world, world, { work, bandwidths });
   load.log.begin(beganMs);
   faults.start(generateTimedFaults(world, seed));
   pacer?.begin();
   await clock.pass(world.durationMs);
   meter.end();
+  const queued = queues.end();
   load.log.end(clock.nowMs());
   const windowMs = clock.nowMs() - beganMs;
   await drain(run, clock, { load: pacer, isSettled: () => meter.isSettled() && load.log.isSettled() });
   const { gaps, leaders, adaptations, ...consensus } = meter.measures(load.log.writes);
   const { throughput, ...clients } = load.log.measures();
   faults.heal();
+  bandwidths?.lift();
   await clock.pass(settleMs, () => load.isIdle());
   const [ending, why] = endingOf(group, {
     whyNotStarted,
     isLeaderless: consensus.values['leaderlessMs']! >= windowMs,
   });
   const injected = measureFaults(faults, { beganMs, durationMs: world.durationMs });
+  const recovery = measureRecovery(world, { requests: load.log.requests, faults: injected.timeline });
   return {
     ending,
     why,
-    ...joinRunMeasures(consensus, clients, injected),
+    ...joinRunMeasures(consensus, clients, injected, queued, recovery),
     gaps,
     leaders,
     ...(throughput && { throughput }),
@@ -141,25 +144,41 @@ export async function runConsensusExperiment(
   };
 }
 
+/** Creates the group with the links, processors and disks of the file. */
+function foundGroup(run: ExperimentRun, parts: Omit<Parameters<typeof groupFor>[1], 'world' | 'diskFlowsOf'>) {
+  const { world, seed } = run;
+  const sim = createSimWorld();
+  const bandwidths = ExperimentBandwidths.of(sim, world);
+  const group = groupFor(run, { ...parts, world: sim, diskFlowsOf: bandwidths?.diskOf });
+  group.network.openFlow = world.network.bandwidth && bandwidths?.openLink;
+  if (bandwidths) group.models.add(BANDWIDTH_MODEL);
+  const links = new ExperimentLinks(world, seed);
+  const work = world.work && new ProcessWork(sim, world.work, [...group.nodes.keys()]);
+  group.network.work = work;
+  if (work) group.models.add('the cost of work');
+  // The network numbers members as it first meets them, and link conditions number them by name.
+  for (const id of group.nodes.keys()) group.network.place(id);
+  group.network.conditions = links;
+  return { group, links, work, bandwidths };
+}
+
 function groupFor(
   run: ExperimentRun,
   {
-    rules,
-    host,
-    core,
     hasBegun,
-  }: { rules: Partial<RaftRules> | undefined; host: SimHost; core: CoreMaker | undefined; hasBegun: () => boolean },
+    core,
+    ...options
+  }: Pick<SimRaftGroupOptions, 'rules' | 'host' | 'core' | 'world' | 'diskFlowsOf'> & { hasBegun: () => boolean },
 ): SimRaftGroup {
   const { leader } = run.world;
   // A core cannot hand leadership over, so the other members let the chosen one win the first election.
   const holdsCoreTimers = (id: string): boolean =>
     leader !== undefined && id !== leader && !hasBegun() && group.nodes.get(id)?.raft?.leader !== leader;
   const group: SimRaftGroup = new SimRaftGroup({
+    ...options,
     seed: run.seed,
-    host,
     knobs: knobsOf(run),
     mutations: run.variant.mutations as ReplicaPlantedBug[],
-    rules,
     core,
     holdsCoreTimers,
     powerCuts: false,

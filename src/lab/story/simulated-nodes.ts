@@ -57,7 +57,7 @@ export async function playStoryOnSimulatedNodes(
 /** Call it before the cluster is founded. */
 export function nameStoryNodes({ sim }: ExperimentCluster): void {
   for (const [at, { config }] of sim.agents.entries()) config.name = storyNodeName(at);
-  for (const { config } of sim.nodes) config.labels = STORY_SERVER_LABELS;
+  for (const { config } of sim.nodes) config.labels = { ...config.labels, ...STORY_SERVER_LABELS };
 }
 
 export function simulatedStoryNodesOf(experiment: ExperimentCluster, story: ActorStory): StoryNodes {

@@ -25,7 +25,7 @@ import { WAL_REJOIN_REMEDY } from '#src/consensus/wal/repair.ts';
 import { createSimWorld, type SimWorld } from '../clock.ts';
 import type { CoreMaker } from '../cores/core.ts';
 import { createConsensusCoreHost } from '../cores/host.ts';
-import { createSimDisk } from '../disk.ts';
+import { createSimDisk, type SimDiskOptions } from '../disk.ts';
 import { type SimHost, SynchronousSimRunner } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import { createDeterministicRunner, type DeterministicRunner, wrapDeterministically } from '../deterministic-code.ts';
@@ -73,6 +73,7 @@ export interface SimRaftGroupOptions {
   onStarted?: (process: RaftGroupProcess & { replica: Replica }) => void;
   /** The world that several groups share; by default a group has one of its own. */
   world?: SimWorld;
+  diskFlowsOf?: ((id: NodeId) => SimDiskOptions['openFlow']) | undefined;
 }
 
 export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState {
@@ -296,6 +297,7 @@ export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState
       clock,
       prng: this.prng.fork(`${node.id}/${node.incarnations}/disk`),
       syncMs,
+      openFlow: this.#options.diskFlowsOf?.(node.id),
       sha256: this.host.sha256,
       onCrash: () => {
         this.crash(node.id, 'power');

@@ -11,6 +11,8 @@ import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { PING_INTERVAL_MS } from '#src/consensus/wire/heartbeat.ts';
+import { SEND_BUFFER_BYTES_MAX } from '#src/consensus/wire/peer-link.ts';
+import type { ByteFlow, FlowOpener } from '../bandwidth.ts';
 import type { SimNodeClock, SimWorld } from '../clock.ts';
 import { peerMessageBytes } from '../message-bytes.ts';
 import type { ProcessWork } from '../process-work.ts';
@@ -94,7 +96,7 @@ const redialMsMax = 4000;
 
 interface Passage {
   delayMs: number;
-  /** The size of the message, if work takes time. */
+  /** The size of the message, if work or links take time for it. */
   bytes?: number;
 }
 
@@ -111,6 +113,8 @@ export class SimPeerNetwork {
   conditions: PeerLinkConditions | undefined;
   /** If set, sending and receiving take time. It needs `conditions`. */
   work: ProcessWork | undefined;
+  /** If set, links have a bandwidth. It needs `conditions`, which keep messages in order. */
+  openFlow: FlowOpener | undefined;
   /** Called for each sent message, with its arrival or loss. */
   witness: ((passage: TimedPeerMessage) => void) | undefined;
   /** The number of delivered messages, requests, answers and chunks. */
@@ -142,6 +146,8 @@ export class SimPeerNetwork {
   readonly #usualMs = new Float64Array(placesMax * placesMax);
   readonly #measuredMs = new Float64Array(placesMax * placesMax).fill(-Infinity);
   readonly #remembered: { delivery: PeerMessageDelivery; from: NetworkNode; to: NetworkNode }[] = [];
+  /** By sender, receiver and kind. Real nodes too have one connection for messages, and one for streams. */
+  readonly #flows = new Map<string, ByteFlow | undefined>();
   readonly #noStreams = new Set<NodeId>();
   /** The number of calls of `healAll`. */
   #healings = 0;
@@ -170,6 +176,7 @@ export class SimPeerNetwork {
     place.peers = undefined;
     if (peers) peers.alive = false;
     peers?.breakStreams();
+    for (const [key, flow] of this.#flows) if (key.split(' ').includes(id)) flow?.clear();
     if (kind === 'power') return;
     for (const other of this.#places.values()) if (other !== place) this.#notify(other, id, 'the connection was reset');
   }
@@ -270,19 +277,25 @@ export class SimPeerNetwork {
       conditions === undefined
         ? quality.dropChance > 0 && prng.chance(quality.dropChance)
         : conditions.isLost(from.at, to.at, this.world.nowMs());
-    if (isLost) {
+    const flow = this.flowOf(from, to, 'messages');
+    if (isLost || (flow?.queuedBytes ?? 0) > SEND_BUFFER_BYTES_MAX) {
       this.lost.drop += 1;
       this.witness?.({ ...delivery, arrivesMs: undefined });
       return;
     }
     const bytes = this.bytesOf(delivery.message);
-    const delayMs = this.delayMs(from, to, bytes);
-    if (this.witness !== undefined) {
-      const arrives = this.isOpen(from, to) && to.peers !== undefined && this.filter?.(delivery) !== true;
-      this.witness({ ...delivery, arrivesMs: arrives ? this.world.nowMs() + delayMs : undefined });
-    }
-    this.#measure(this.way(from, to), delayMs);
-    this.#carry(from, to, delivery, { delayMs, bytes });
+    const sentMs = this.world.nowMs();
+    const passage: TimedPeerMessage | undefined = this.witness && { ...delivery, arrivesMs: undefined };
+    const leave = (): void => {
+      const delayMs = this.delayMs(from, to, bytes);
+      if (passage && this.isOpen(from, to) && to.peers !== undefined && this.filter?.(delivery) !== true)
+        passage.arrivesMs = this.world.nowMs() + delayMs;
+      this.#measure(this.way(from, to), this.world.nowMs() - sentMs + delayMs);
+      this.#carry(from, to, delivery, { delayMs, bytes });
+    };
+    if (flow === undefined) leave();
+    else flow.send(bytes, leave);
+    if (passage) this.witness?.(passage);
     if (quality.duplicateChance > 0 && prng.chance(quality.duplicateChance)) {
       this.extra.duplicate += 1;
       this.#carry(from, to, delivery, { delayMs: this.delayMs(from, to) });
@@ -309,9 +322,30 @@ export class SimPeerNetwork {
     return there > 0 && back > 0 ? there + back : undefined;
   }
 
-  /** Returns the size of a message if work takes time, and otherwise 0 without encoding it. */
+  /** Returns the size of a message if work or links take time for it, and otherwise 0 without encoding it. */
   bytesOf(message: unknown): number {
-    return this.work === undefined ? 0 : peerMessageBytes(message);
+    return this.work === undefined && this.openFlow === undefined ? 0 : peerMessageBytes(message);
+  }
+
+  /** Returns undefined also if nothing can arrive, since such a connection would send nothing. */
+  flowOf(from: NetworkNode, to: NetworkNode, kind: 'messages' | 'streams'): ByteFlow | undefined {
+    const { openFlow } = this;
+    if (openFlow === undefined || to.peers === undefined || !this.isOpen(from, to)) return undefined;
+    return this.#flows.getOrInsertComputed(`${from.id} ${to.id} ${kind}`, () => openFlow(from.id, to.id));
+  }
+
+  /** Passes a request or an answer, behind the messages that wait for the link. */
+  passInTurn(
+    from: NetworkNode,
+    to: NetworkNode,
+    { payload, isWork }: { payload: unknown; isWork: boolean },
+    act: (peers: PlainPeers) => void,
+  ): void {
+    const flow = this.flowOf(from, to, 'messages');
+    const bytes = isWork ? this.bytesOf(payload) : 0;
+    const leave = (): void => this.pass(from, to, { delayMs: this.delayMs(from, to, bytes), bytes }, act);
+    if (flow === undefined) leave();
+    else flow.send(bytes || this.bytesOf(payload), leave);
   }
 
   /** The delay of a message, which includes the work of its sender. */
@@ -447,12 +481,12 @@ class PlainPeers implements Peers {
       };
       this.#waiting.set(fail, to);
       const deliverRequest = (peers: PlainPeers): void => {
-        const answered = (end: () => void): void => {
+        const answered = (end: () => void, value?: unknown): void => {
           if (peers.alive)
-            network.pass(
+            network.passInTurn(
               there,
               from,
-              { delayMs: network.delayMs(there, from) },
+              { payload: value, isWork: false },
               (asker) => asker === this && settle(end),
             );
         };
@@ -461,7 +495,7 @@ class PlainPeers implements Peers {
           return answered(() => reject(new Fault('WIRE_NO_METHOD', `${to} has no method '${method}'`, 'never')));
         handler(this.self, payload).then(
           (value) => {
-            answered(() => resolve(value));
+            answered(() => resolve(value), value);
             again(handler);
           },
           (error: unknown) => {
@@ -472,8 +506,7 @@ class PlainPeers implements Peers {
           },
         );
       };
-      const bytes = network.bytesOf(payload);
-      network.pass(from, there, { delayMs: network.delayMs(from, there, bytes), bytes }, deliverRequest);
+      network.passInTurn(from, there, { payload, isWork: true }, deliverRequest);
       // An accepted request may be delivered again, which must do no harm. A rejected request is not repeated, because
       // a rejection is final: a link delivers each request once.
       const again = (handler: RequestHandler): void => {
@@ -517,19 +550,23 @@ class PlainPeers implements Peers {
       target: NetworkNode,
       receiver: PlainPeers,
       act: () => void,
-      lost: () => void,
+      { lost, bytes }: { lost: () => void; bytes: number },
     ): void => {
-      network.world.after(calmPeerNetworkQuality.minMs + chunkMs, () => {
+      const arrive = (): void => {
         if (target.peers !== receiver || !network.isOpen(from, target) || !network.isOpen(target, from)) lost();
         else {
           network.delivered += 1;
           receiver.clock.run(act);
         }
-      });
+      };
+      const leave = (): void => void network.world.after(calmPeerNetworkQuality.minMs + chunkMs, arrive);
+      const flow = network.flowOf(from, target, 'streams');
+      if (flow === undefined) leave();
+      else flow.send(bytes, leave);
     };
     const pair = createStreamPair({
-      toFar: (act, lost) => carry(here, there, far, act, lost),
-      toNear: (act, lost) => carry(there, here, this, act, lost),
+      toFar: (act, lost, bytes) => carry(here, there, far, act, { lost, bytes }),
+      toNear: (act, lost, bytes) => carry(there, here, this, act, { lost, bytes }),
       notice: (side, act) => {
         const peers = side === 'near' ? this : far;
         network.world.after(network.prng.below(silenceMs), () => peers.clock.run(act));
@@ -548,7 +585,7 @@ class PlainPeers implements Peers {
             pair.far.cancel(error instanceof Error ? error.message : String(error)),
           );
       },
-      pair.breakOff,
+      { lost: pair.breakOff, bytes: 0 },
     );
     return Promise.resolve(pair.near);
   }

@@ -6,7 +6,7 @@ import type { ByteStream } from '#src/base/ports/peers.ts';
 const windowBytes = 256 * 1024;
 
 /** Runs `act` on the other side, or calls `lost` when the link is cut. */
-type Carry = (act: () => void, lost: () => void) => void;
+type Carry = (act: () => void, lost: () => void, bytes: number) => void;
 
 interface StreamPair {
   readonly near: ByteStream;
@@ -34,8 +34,8 @@ export function createStreamPair(ways: {
   };
   const carried =
     (carry: Carry): Pass =>
-    (act) =>
-      broken ? undefined : carry(() => (broken ? undefined : act()), breakOff);
+    (act, bytes = 0) =>
+      broken ? undefined : carry(() => (broken ? undefined : act()), breakOff, bytes);
   const near = new PlainStream(carried(ways.toFar));
   const far = new PlainStream(carried(ways.toNear));
   near.other = far;
@@ -48,7 +48,7 @@ export function createStreamPair(ways: {
   return { near, far, breakOff, onOver: (forget) => void over.push(forget) };
 }
 
-type Pass = (act: () => void) => void;
+type Pass = (act: () => void, bytes?: number) => void;
 
 class PlainStream implements ByteStream {
   other!: PlainStream;
@@ -74,7 +74,7 @@ class PlainStream implements ByteStream {
     if (this.#dead !== undefined) return Promise.reject(this.#dead);
     const copy = chunk.slice();
     this.#unread += copy.length;
-    this.#pass(() => this.other.#take(copy));
+    this.#pass(() => this.other.#take(copy), copy.length);
     if (this.#unread <= windowBytes) return Promise.resolve();
     return new Promise((resolve, reject) => this.#blocked.push({ resolve, reject }));
   }

@@ -2,6 +2,8 @@
 import { isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
+import { chargeSimDisk } from '../disk.ts';
+import { peerMessageBytes } from '../message-bytes.ts';
 
 /** The retry delay after a write failed on a full disk. */
 const FULL_MS = 100;
@@ -28,15 +30,17 @@ export class CoreJournal {
   /** The number of records on disk. `#written` counts those written by this process. */
   #length = 0;
   #written = 0;
+  readonly #disk: Disk;
 
-  private constructor(file: DiskFile, records: unknown[], clock: Clock) {
+  private constructor(file: DiskFile, { disk, records, clock }: { disk: Disk; records: unknown[]; clock: Clock }) {
+    this.#disk = disk;
     this.#clock = clock;
     this.#file = file;
     this.#records = records;
   }
 
   static async open({ disk, records, clock }: { disk: Disk; records: unknown[]; clock: Clock }): Promise<CoreJournal> {
-    const journal = new CoreJournal(await disk.open('journal', { create: true }), records, clock);
+    const journal = new CoreJournal(await disk.open('journal', { create: true }), { disk, records, clock });
     await disk.syncDirectory('');
     const size = await journal.#file.size();
     const bytes = await journal.#file.read(0, size);
@@ -87,6 +91,7 @@ export class CoreJournal {
       view.setUint32(i * RECORD_BYTES, number);
       view.setUint32(i * RECORD_BYTES + 4, ~number >>> 0);
     }
+    chargeSimDisk(this.#disk, this.#file.path, () => peerMessageBytes(records));
     for (;;) {
       try {
         await this.#file.write(this.#length * RECORD_BYTES, [bytes]);

@@ -32,7 +32,7 @@ export class LocalLoad {
 
   constructor(layout: ClusterFileLayout, shape: ClusterTopology, { world, seed }: ExperimentRun) {
     this.#shape = shape;
-    this.api = placeClients(createLocalApi(layout, shape, this.writes), world, seed);
+    this.api = placeClients(createLocalApi(layout, shape, this.writes), { world, seed });
     this.#prefix = `lab-${seed}-${Date.now()}`;
     this.load = new ApiLoadGenerator(this.api, { world, seed }, this.#prefix);
   }
@@ -88,7 +88,7 @@ export function createLocalApi(
       const url = nodeApiUrl(nodes[turn % nodes.length]!) + path;
       return http.open({ method: 'GET', url, isInCluster: true, ...credentials, timeoutMs: TIMEOUT_MS });
     },
-    async call(turn, method, path, body, type = contentTypeOf(method)) {
+    async call(turn, method, path, body, type = contentTypeOf(method), options) {
       const node = nodes[turn % nodes.length];
       if (node === undefined) return { status: 0, body: undefined };
       const write: LocalLoad['writes'][number] = { askedMs: Date.now() };
@@ -102,7 +102,7 @@ export function createLocalApi(
           headers: { accept: 'application/json', 'content-type': type },
           ...(body === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(body)) }),
           ...credentials,
-          timeoutMs: TIMEOUT_MS,
+          timeoutMs: options?.timeoutMs ?? TIMEOUT_MS,
           bodyBytesMax: ANSWER_BYTES_MAX,
         };
         // A handshake for each request would cost the node several times as much as the request that is measured.

@@ -75,7 +75,7 @@ export function requireLocalTargetSupport(experiment: Experiment): void {
 
 function simulatorOnlyFieldOf(
   { policy, lifecycle, without = [], settings }: LabVariant,
-  { agents, agentsVia }: ExperimentWorld,
+  { agents, agentsVia, network, disk, work }: ExperimentWorld,
 ): string | undefined {
   const { actorsOn = 'leader', cacheLagMs = 0 } = settings;
   const isGiven = {
@@ -84,6 +84,8 @@ function simulatorOnlyFieldOf(
     without: without.length > 0,
     agentsVia: agentsVia !== undefined,
     agents: agents !== undefined,
+    bandwidth: (network.bandwidth ?? disk.bytesPerSecond) !== undefined,
+    'work.queue': work?.queueMax !== undefined,
     actorsOn: actorsOn !== 'leader',
     cacheLagMs: cacheLagMs !== 0,
   };

@@ -1,5 +1,6 @@
 /** Builds and founds the cluster of an experiment with whole simulated nodes, as its file and its variant describe it. */
 import { loadStateMachineOverrides } from '#actors/lifecycles.ts';
+import { ZONE_LABEL } from '#src/api/well-known.ts';
 import { assert } from '#src/base/fault.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { checkedRules } from '#src/consensus/raft/rule-answers.ts';
@@ -20,6 +21,7 @@ import {
   wrapDeterministically,
 } from '#src/sim/deterministic-code.ts';
 import type { ModuleCalls } from '#src/sim/module-calls.ts';
+import { BANDWIDTH_MODEL, ExperimentBandwidths } from '../bandwidths.ts';
 import { contentTypeOf, type ExperimentApi, placeClients } from '../experiment-api.ts';
 import { createSimPolicyRunner } from '../policies.ts';
 import { WaterfallMeter } from '../waterfall-meter.ts';
@@ -51,6 +53,7 @@ export class ExperimentCluster {
   readonly links: ExperimentLinks;
   readonly replicas: ExperimentReplicas;
   readonly work: ProcessWork | undefined;
+  readonly bandwidths: ExperimentBandwidths | undefined;
   readonly waterfall: WaterfallMeter | undefined;
   /** The failures of the variant's modules. After one the run would measure something else, so it is not counted. */
   readonly moduleFaults = new Set<string>();
@@ -84,6 +87,7 @@ export class ExperimentCluster {
       serverOfAgent: (agent) => serverOfAgent(agent, world),
       votersMax: hasCore ? undefined : votersMaxOf(run),
       syncMs: world.disk.syncMs,
+      diskFlowsOf: (name) => this.bandwidths?.diskOf(name),
       machineOf: () => run.machine,
       upMs: FOUNDING_MS,
       hasShippedSegments: true,
@@ -99,14 +103,20 @@ export class ExperimentCluster {
                 onFault,
                 calls: modules.lifecycleCalls ?? {},
               }),
-        onRefusal: ({ verb }) => void (this.refusedCreates += verb === 'create' ? 1 : 0),
+        onRefusal: ({ verb }) => this.#countRefusal(verb),
       },
       stepsOf: (name, clock) => this.waterfall?.recorderOf(name, clock),
       serverOptionsOf: (name, clock) => this.#serverOptions(name, clock),
     });
     this.replicas = new ExperimentReplicas(this.sim, { ownCode: this.#ownCode, onCoreFault: onFault });
     const nodes = [...this.sim.nodes, ...this.sim.agents];
-    for (const { config } of nodes) {
+    // A zone without a node for Pods would be a domain of a topology spread that stays empty.
+    const zones = new Set(
+      (this.sim.agents.length > 0 ? this.sim.agents : nodes).map(({ name }) => world.zones?.[name]),
+    );
+    for (const { name, config } of nodes) {
+      const zone = world.zones?.[name];
+      if (zone !== undefined && zones.has(zone)) config.labels = { ...config.labels, [ZONE_LABEL]: zone };
       config.times = { ...config.times, ...nodeTimesOfVariant(variant.settings) };
       if (variant.policy !== undefined) config.scheduler = { policy: POLICY_FILE };
     }
@@ -116,6 +126,12 @@ export class ExperimentCluster {
     this.work = world.work && new ProcessWork(this.sim.world, world.work, [...names]);
     if (this.work) this.sim.models.add('the cost of work');
     fabric.work = this.work;
+    this.bandwidths = ExperimentBandwidths.of(this.sim.world, world);
+    if (this.bandwidths) this.sim.models.add(BANDWIDTH_MODEL);
+    // Clients pay where they are placed (experiment-api.ts).
+    if (world.network.bandwidth)
+      fabric.openFlow = (from, to) =>
+        names.has(from) && names.has(to) ? this.bandwidths!.openLink(from, to) : undefined;
     if (this.work) this.sim.checks.push(() => this.#chargeApplying());
     fabric.conditions = (from, to) =>
       from !== to && names.has(from) && names.has(to)
@@ -222,8 +238,10 @@ export class ExperimentCluster {
       wait: (ms) => new Promise((resolve) => void world.after(ms, resolve)),
       async call(turn, method, path, body, type = contentTypeOf(method), options) {
         // Writes are charged where they are proposed, together with those of controllers (replicas.ts).
-        if (work !== undefined && method === 'GET')
+        if (work !== undefined && method === 'GET') {
+          if (work.isFull(nodeAt(turn).name)) return { status: 429, body: undefined };
           await new Promise<void>((resolve) => work.read(nodeAt(turn).name, resolve));
+        }
         return await clients[turn % nodes.length]!.send(method, path, body, type, options);
       },
       open: (turn, path) =>
@@ -234,7 +252,14 @@ export class ExperimentCluster {
           timeoutMs: WATCH_HEAD_MS,
         }),
     };
-    return placeClients(near, this.#run.world, this.#run.seed);
+    return placeClients(near, this.#run, this.bandwidths);
+  }
+
+  /** A write that the API refuses is never proposed. Its controller pays as for a read, and so for each retry. */
+  #countRefusal(verb: string): void {
+    if (verb === 'create') this.refusedCreates += 1;
+    const host = this.actorsHost();
+    if (host !== undefined && this.work?.isFull(host) === false) this.work.read(host, () => undefined);
   }
 
   #chargeApplying(): void {

@@ -121,6 +121,8 @@ export class ExperimentReplicas implements ObservedGroup {
     replica.writes.propose = (transactions, how) => {
       const { work } = this.#cluster.network.fabric;
       if (work === undefined) return propose(withStoredFences(transactions), how);
+      if (work.isFull(options.self))
+        return Promise.reject(new Fault('REPLICA_OVERLOADED', "the queue of 'work' is full", 'later'));
       const size = { count: transactions.length, bytes: valueBytesOf(transactions) };
       const turn = new Promise<void>((resolve) => work.request(options.self, size, () => clock.run(resolve)));
       return turn.then(() => propose(withStoredFences(transactions), how));
