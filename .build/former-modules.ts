@@ -188,7 +188,7 @@ export const RENAMED_MODULES: Readonly<Record<string, readonly string[]>> = {
   'src/lab/chance.ts': ['src/lab/measurement/chance.ts', 'src/lab/measurement/requests.ts'],
   'src/sim/run.ts': ['src/sim/sim.ts'],
   'src/lab/read.ts': ['src/lab/measurement/read.ts', 'src/lab/measurement/read-world.ts'],
-  'src/lab/sim/lab/rollouts.ts': ['src/lab/simulated/deployment.ts'],
+  'src/lab/sim/lab/rollouts.ts': ['src/lab/story/pods-story.ts'],
   'src/node/settings/setting-values.ts': ['src/node/settings/setting-row.ts'],
   'src/server/apiserver/carried.ts': ['src/server/apiserver/agent-requests.ts'],
   'src/volumes/process/regions.ts': ['src/volumes/process/file-io.ts'],
@@ -213,6 +213,7 @@ export const MODULES_MOVED_TO_TESTS: Readonly<Record<string, string>> = {
 export const DELETED_MODULES: readonly string[] = [
   'src/lab/controllers/junit.ts',
   'src/lab/measurement/distortions.ts',
+  'src/lab/simulated/deployment.ts',
   'src/drivers/kill-pods.ts',
   'src/volumes/process/orphaned-pods.ts',
   'src/drivers/volume-write-thread.ts',

@@ -12,7 +12,7 @@ import { firstLeaderOf } from '#src/lab/simulated/fixed-conditions.ts';
 import { absentFor, drain, passWindow, type RunClock, warmUp } from '#src/lab/measurement/phases.ts';
 import { generateTimedFaults, type TimedFault } from '#src/lab/measurement/chance.ts';
 import type { ApiLoadGenerator } from '#src/lab/simulated/api-load.ts';
-import { DeploymentClient } from '#src/lab/simulated/deployment.ts';
+import { storyOfPods } from '#src/lab/story/pods-story.ts';
 import { MeasuredStory } from '#src/lab/story/measured-story.ts';
 import { FaultInjector } from '#src/sim/fault-injector.ts';
 import { WaterfallMeter, type WaterfallMeasures } from '#src/lab/simulated/waterfall-meter.ts';
@@ -23,7 +23,6 @@ import type { RunCheckCounts } from '#src/sim/run-checks.ts';
 import {
   type ExperimentRunOutcome,
   type ExperimentRun,
-  type ExperimentWorld,
   hasRequests,
   joinRunMeasures,
 } from '#src/lab/measurement/experiment.ts';
@@ -34,7 +33,6 @@ import { membersNearestTo } from '#src/lab/measurement/nearness.ts';
 import { measureRecovery } from '#src/lab/measurement/overload.ts';
 import { measureWork } from '#src/lab/measurement/measures.ts';
 
-const PODS_READY_MS = 120_000;
 const POLL_MS = 20;
 /** A node rounds its timeouts to ticks of this length. */
 const TICK_MS = DEFAULT_REPLICA_SETTINGS.tickMs;
@@ -53,7 +51,7 @@ export interface LocalRunPorts {
     watchElectionTimeouts(durationMs: number): Promise<number>;
     judge(applied: RunCheckCounts): Promise<SimViolation[]>;
   };
-  clock: Pick<Clock, 'after' | 'wallMs'>;
+  clock: Pick<Clock, 'wallMs'>;
   /** The clock by which the nodes record the steps of a waterfall. */
   stepClockMs: () => number;
   processorTimes(): { idle: number; all: number };
@@ -71,24 +69,21 @@ export async function playLocalRun(run: ExperimentRun, ports: LocalRunPorts): Pr
   if (leader !== undefined) await cluster.handOverTo(leader);
   const { load } = clients;
   const waterfall = world.pods.waterfall && new WaterfallMeter(ports.stepClockMs);
-  const story = world.story && new MeasuredStory(clients.api, world);
+  const plan = world.story ?? storyOfPods(world.pods, { label: `${seed}-${clock.wallMs()}` });
+  const story =
+    world.tier === 'nodes' ? new MeasuredStory(waterfall?.api(clients.api) ?? clients.api, run, plan) : undefined;
   await story?.setUp().catch(story.fail);
   const requireSoundStory = (): void => {
     if (story?.failure !== undefined) throw story.failure;
   };
   requireSoundStory();
-  const deployment =
-    story ??
-    (world.tier === 'nodes' ? await deploy(waterfall?.api(clients.api) ?? clients.api, world, clock) : undefined);
-  if (world.tier === 'nodes' && deployment === undefined)
-    return failedRunOutcome(run, 'not-started', `the Pods were not available within ${PODS_READY_MS / 1000} s`);
   const writeHistory = await ports.recordHistory();
   const runClock = runClockOf(clients.api);
   const pacer = hasRequests(world.load) ? load.pacer : undefined;
   const unready = await warmUp(world, runClock, { load: pacer, isLed: () => true });
   if (unready !== undefined) {
     pacer?.stop();
-    deployment?.stop();
+    story?.close();
     // This also stops the outside judge's clients.
     await writeHistory?.();
     return failedRunOutcome(run, 'not-started', unready);
@@ -101,29 +96,30 @@ export async function playLocalRun(run: ExperimentRun, ports: LocalRunPorts): Pr
   load.log.begin(clients.api.nowMs());
   faults.start(generateTimedFaults(world, seed));
   waterfall?.begin();
-  const changes = deployment instanceof MeasuredStory ? deployment.play() : deployment?.play(`${seed}-${startedMs}`);
+  const changes = story?.play();
   pacer?.begin();
   const [longestElectionMs] = await Promise.all([
     clients.watchElectionTimeouts(world.durationMs),
-    passWindow(world, runClock, () => deployment!.isSettled()),
+    passWindow(world, runClock, () => story!.isSettled()),
   ]);
   load.log.end(runClock.nowMs());
-  if (deployment instanceof DeploymentClient) deployment.endWindow();
+  story?.endWindow();
   const workedMs = [...cluster.mainThreadTimesMs()].map(([pid, ms]) => ms - (workedBefore.get(pid) ?? 0));
   const endMs = clock.wallMs();
   const busy = busyPart(usedBefore, ports.processorTimes());
   const hasSuccessor = watchSuccession(target, faults);
   const isSettled = (): boolean =>
-    hasSuccessor() && load.log.isSettled() && (story !== undefined || deployment?.isSettled() !== false);
+    hasSuccessor() && load.log.isSettled() && (world.story !== undefined || story?.isSettled() !== false);
   await drain(run, runClock, { load: pacer, isSettled });
   const drainedMs = clock.wallMs();
   const absent = hasSuccessor() ? {} : absentFor('failoverMs unseatedMs', 'nobody led');
   const { throughput, ...requests } = load.log.measures();
-  const pods = deployment?.measures();
-  deployment?.stop();
+  story?.stop();
+  const pods = story?.measures();
   faults.heal();
   await cluster.settleFaults();
   const injected = measureFaults(faults, { beganMs: startedMs, durationMs: world.durationMs });
+  const watched = await story?.judge(runClock);
   await changes;
   const checks = {};
   const violations = await clients.judge(checks);
@@ -147,6 +143,7 @@ export async function playLocalRun(run: ExperimentRun, ports: LocalRunPorts): Pr
     ending: runEndingForViolations(violations) ?? 'measured',
     why: formatViolationReasons(violations),
     checks,
+    ...(violations.length === 0 && watched),
     ...ways,
     ...joinRunMeasures(pods, ways, { ...leadership, absent }, work, requests, injected, recovery),
     ...(throughput && { throughput }),
@@ -213,24 +210,6 @@ function watchSuccession({ roles }: FaultTarget, faults: FaultInjector<TimedFaul
     });
     return isLed;
   };
-}
-
-/** Creates the Deployment, and returns its client once the Pods are available; undefined if they are not in time. */
-async function deploy(
-  api: ExperimentApi,
-  world: ExperimentWorld,
-  clock: LocalRunPorts['clock'],
-): Promise<DeploymentClient | undefined> {
-  const deployment = new DeploymentClient(api, world);
-  let isLate = false;
-  const limit = clock.after(PODS_READY_MS, () => {
-    isLate = true;
-    deployment.stop();
-  });
-  deployment.follow();
-  await deployment.settled(await deployment.create());
-  limit.cancel();
-  return isLate ? undefined : deployment;
 }
 
 /** Returns the machine's CPU utilization in percent. Measurements from a busy machine are unreliable. */

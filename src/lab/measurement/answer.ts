@@ -14,6 +14,7 @@ import {
 import { comparedPairs, describeUnclearDifference } from './text.ts';
 
 const MEASURES_MAX = 3;
+const STEPS_MAX = 6;
 /** More variants are a grid or a curve, and the tables are the better answer. */
 const VARIANTS_MAX = 12;
 /** What a file that lists no measures most likely asks for. */
@@ -26,13 +27,15 @@ export function formatAnswer(results: ExperimentResults): string[] {
   const { measures, variants } = results.experiment;
   const names = variants.map(({ name }) => name).filter((name) => disqualifyingOutcome(results, name) === undefined);
   const reported = reportedMeasures(results);
-  const shown = measures.length > 0 ? measures : USUAL_MEASURES.filter((one) => reported.includes(one));
+  const asked = measures.length > 0 ? measures : USUAL_MEASURES.filter((one) => reported.includes(one));
+  const ofSteps = reported.filter((one) => one.startsWith('stepMs@')).slice(0, STEPS_MAX);
+  const shown = asked.slice(0, MEASURES_MAX).flatMap((one) => (one === 'stepMs' && ofSteps.length > 0 ? ofSteps : one));
   const pairs = comparedPairs(results);
   const failed = variants.flatMap(({ name }) => {
     const found = disqualifyingOutcome(results, name);
     return found === undefined ? [] : `${name} has no figures: ${found.why[0]?.split('\n')[0] ?? found.ending}`;
   });
-  const figures = shown.slice(0, MEASURES_MAX).flatMap((measure) => {
+  const figures = [...new Set(shown)].flatMap((measure) => {
     const { label = measure, unit = '' } =
       definitionOfMeasure(measure, worldOfVariant(results.experiment, variants[0])) ?? {};
     const meanOf = (name: string): number => meanIntervalOfMeasure(measuredOutcomesOf(results, name), measure).mean;

@@ -27,7 +27,7 @@ import { withTimelineOfFirstSeed } from './run-timeline.ts';
  * be due to chance.
  */
 const PAIRS_MIN = 20;
-/** The default number of safety runs for a variant with its own rules or planted bugs. */
+/** The default number of safety runs for a variant with its own rules, core, controllers or planted bugs. */
 const HUNTS = 4;
 
 export interface CampaignOptions {
@@ -216,6 +216,6 @@ export function safetyConditionsOf({ safety }: Experiment): NonNullable<Experime
   return conditions;
 }
 
-export function countSafetyRuns({ rules, core, mutations }: LabVariant, count: number | undefined): number {
-  return count ?? (rules !== undefined || core !== undefined || mutations.length > 0 ? HUNTS : 0);
+export function countSafetyRuns({ rules, core, lifecycle, mutations }: LabVariant, count: number | undefined): number {
+  return count ?? ((rules ?? core ?? lifecycle) !== undefined || mutations.length > 0 ? HUNTS : 0);
 }

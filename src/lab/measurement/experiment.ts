@@ -42,6 +42,8 @@ export interface ExperimentWorld {
     starts?: number;
     burst?: number;
     waterfall?: true;
+    /** The guarantees that are not checked. */
+    waive?: readonly string[];
   };
   /** The user's own manifests and steps, which then take the place of `pods`. */
   story?: MeasuredStorySpec;
@@ -387,8 +389,8 @@ export interface ExperimentRunOutcome {
   samples: Record<string, number[]>;
   /** The measures that cannot be right in this run, each with the reason. The variant then has no figure of them. */
   absent?: Record<string, string>;
-  /** For a story with checks: how often each has applied, what did not happen, and the accepted causes. */
-  story?: { checks: CheckCount[]; doubts: string[]; accepted: string[] };
+  /** On whole nodes, for the checks of the story: how often each has applied, what did not happen, the accepted causes, and those that `without` has allowed. */
+  story?: { checks: CheckCount[]; doubts: string[]; accepted: string[]; brokenOnPurpose?: string[] };
   /** The cause of a story's finding, as its `accept` names it. */
   cause?: string;
   /** Times without a leader: from and to, in ms since the load began. */

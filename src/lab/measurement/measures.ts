@@ -1,5 +1,6 @@
 /** The measures of an experiment. Smaller values are better unless a measure says otherwise. */
-import type { ExperimentWorld } from './experiment.ts';
+import { titleOfStep } from '#src/sim/story/steps.ts';
+import type { ExperimentWorld, MeasuredStorySpec } from './experiment.ts';
 
 export interface MeasureDefinition {
   /** The name on the axis of a plot. */
@@ -177,7 +178,13 @@ export const EXPERIMENT_MEASURES: Readonly<Record<string, MeasureDefinition>> = 
   podStartMs: {
     label: 'Start of a Pod',
     unit: 'ms',
-    meaning: 'from the request for one more Pod until the client sees it available, each time',
+    meaning:
+      "from the request for one more Pod until the client sees it available; with 'burst', until it sees each Pod ready",
+  },
+  burstMs: {
+    label: 'Duration of a burst',
+    unit: 'ms',
+    meaning: "from the request for the Pods of a 'burst' until the client sees all available, each time",
   },
   unfinishedStarts: {
     label: 'Unfinished starts per run',
@@ -187,7 +194,12 @@ export const EXPERIMENT_MEASURES: Readonly<Record<string, MeasureDefinition>> = 
   stepMs: {
     label: 'Duration of a step',
     unit: 'ms',
-    meaning: "from a change in 'story' until all workloads have converged, each time",
+    meaning: "from a change in 'story' until all workloads have converged, each time; stepMs@3 is that of step 3",
+  },
+  podReadyMs: {
+    label: 'Time until a new Pod is ready',
+    unit: 'ms',
+    meaning: "from a change in 'story' until the client sees a Pod ready that was created since, for each Pod",
   },
   unfinishedSteps: {
     label: 'Unfinished steps per run',
@@ -288,13 +300,26 @@ export const measureWork = (busyMs: readonly number[], writes: number): Record<s
 export const measuresOfGroups = ({ groups = [] }: { groups?: readonly { name: string }[] }): string[] =>
   groups.flatMap(({ name }) => [`writeMs@${name}`, `readMs@${name}`]);
 
-/** `world` tells a workload that has no times, and so no mean over them. */
+/** If a story has several changes, each has its own time, such as `stepMs@3`. A `load` is timed only with a `wait`. */
+export function measuresOfSteps({ steps }: Pick<MeasuredStorySpec, 'steps'>): { name: string; at: number }[] {
+  const timed = steps.flatMap((step, at) => {
+    const isTimed = step.do === 'load' ? steps[at + 1]?.do === 'wait' : step.do !== 'sleep' && step.do !== 'wait';
+    return isTimed ? { name: `stepMs@${at + 1}`, at } : [];
+  });
+  return timed.length > 1 ? timed : [];
+}
+
+/** `world` has the steps, and tells a workload that has no times, and so no mean over them. */
 export function definitionOfMeasure(
   measure: string,
-  world?: Pick<ExperimentWorld, 'workload'>,
+  world?: Pick<ExperimentWorld, 'workload' | 'story'>,
 ): MeasureDefinition | undefined {
   const [name = '', group] = measure.split('@');
   const found = EXPERIMENT_MEASURES[name];
+  if (found && name === 'stepMs' && group !== undefined) {
+    const step = world?.story?.steps[Number(group) - 1];
+    return { ...found, label: `Duration of step ${group}${step === undefined ? '' : `, ${titleOfStep(step)}`}` };
+  }
   if (found && world?.workload?.order === 'random')
     return { ...found, label: found.label.replace(', mean over time', ' at the end') };
   return found && group !== undefined ? { ...found, label: `${found.label} of ${group}` } : found;
@@ -338,11 +363,13 @@ export const MEASURE_NEEDS: Readonly<Record<string, string>> = Object.fromEntrie
   ...needing("'tier: scheduler'", 'gpuAllocated gpuFragments cpuAllocated memoryAllocated unplacedPods'),
   ...needing("'tier: scheduler' with 'order: arrival'", 'waitS'),
   ...needing("a 'story' with a step that changes something", 'stepMs unfinishedSteps'),
+  ...needing("a 'story' with a step that brings new Pods", 'podReadyMs'),
+  ...needing("'pods.burst' in 'tier: nodes'", 'burstMs'),
   ...needing('--target local', 'busy'),
 ]);
 
 export const whatMeasureNeeds = (measure: string): string =>
-  MEASURE_NEEDS[measure] ?? 'answered requests of that kind in that group';
+  MEASURE_NEEDS[measure.replace(/^stepMs@.*/, 'stepMs')] ?? 'answered requests of that kind in that group';
 
 /** The names of settings and fields on the axis of a plot, if they are varied. */
 const FACTOR_LABELS: Readonly<Record<string, string>> = {
@@ -397,7 +424,7 @@ const FACTOR_LABELS: Readonly<Record<string, string>> = {
 };
 
 /** Returns the axis label for a measure, with its unit. */
-export function measureAxisLabel(measure: string, world?: Pick<ExperimentWorld, 'workload'>): string {
+export function measureAxisLabel(measure: string, world?: Pick<ExperimentWorld, 'workload' | 'story'>): string {
   const { label = measure, unit = '' } = definitionOfMeasure(measure, world) ?? {};
   return unit === '' ? label : `${label} (${unit === 'B' ? 'bytes' : unit})`;
 }

@@ -57,6 +57,7 @@ export function readExperimentWorld(
     isPlayed,
     effects,
     checks,
+    waive,
   }: {
     tier: ExperimentWorld['tier'];
     variants: readonly LabVariant[];
@@ -65,6 +66,8 @@ export function readExperimentWorld(
     effects: FieldEffects;
     /** Set if the file is a story that keeps its nodes, faults and invariants. */
     checks: StoryCheckFields | undefined;
+    /** For the story of `pods`. */
+    waive: readonly string[];
   },
 ): ExperimentWorld {
   const members = top.members.number(3, { min: 1, max: MEMBERS_MAX, whole: true });
@@ -91,7 +94,10 @@ export function readExperimentWorld(
   const world: ExperimentWorld = {
     tier,
     ...(story && { story }),
-    pods: podsOf(story?.checked ? top.pods.absentFields(['pods']).pods : top.pods, tier),
+    pods: {
+      ...podsOf(story?.checked ? top.pods.absentFields(['pods']).pods : top.pods, tier),
+      ...(waive.length > 0 && { waive }),
+    },
     members,
     ...(agents > 0 && { agents }),
     ...(top.agentsVia.isGiven && isPlayed && { agentsVia: serversOf(top.agentsVia, agentNames({ agents }), names) }),

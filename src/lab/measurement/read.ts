@@ -18,7 +18,7 @@ import {
   writesToKeys,
 } from './experiment.ts';
 import { FieldEffects } from './field-effects.ts';
-import { EXPERIMENT_MEASURES, measuresOfGroups } from './measures.ts';
+import { EXPERIMENT_MEASURES, measuresOfGroups, measuresOfSteps } from './measures.ts';
 import { isTimedFault } from './read-faults.ts';
 import { baseNameOf, readLabVariants, withVariedField } from './read-variants.ts';
 import { EXPERIMENT_WORLD_FIELDS, type ExperimentWorldFields, readExperimentWorld } from './read-world.ts';
@@ -64,7 +64,8 @@ export function readExperiment(path: string, text: string, subject: LabCapabilit
   const noExpect = top.expect.absentFields(['expect']);
   const checks = hasStory && hasChecks ? { ...top, ...(!expectsPods && noExpect) } : undefined;
   for (const name of hasStory ? [] : STORY_CHECK_FIELDS)
-    if (top[name].isGiven) top[name].refuse("is for a story, and this file has neither 'setup' nor 'story'");
+    if (top[name].isGiven && !(name === 'waive' && tier === 'nodes'))
+      top[name].refuse("is for a story, and this file has neither 'setup' nor 'story'");
   rejectOtherSimTierFields(top, tier, subject);
   const plain = drafts.map(({ varied: _varied, ...variant }) => variant);
   const effects = new FieldEffects();
@@ -75,6 +76,7 @@ export function readExperiment(path: string, text: string, subject: LabCapabilit
       subject,
       isPlayed,
       checks,
+      waive: hasStory ? [] : top.waive.words(),
       effects: isPlayed ? effects : new FieldEffects(),
     });
   // If every variant changes something, the top of the file may lack it. The variants report all other mistakes.
@@ -95,8 +97,11 @@ export function readExperiment(path: string, text: string, subject: LabCapabilit
     hasKeys && !writesToKeys(one.load) ? { ...one, load: { ...one.load, skew: 0 } } : one;
   const world = asWritten.some((variant) => variant.world === undefined) ? withKeys(written) : written;
   const variants = asWritten.map((one) => (one.world === undefined ? one : { ...one, world: withKeys(one.world) }));
-  const ofGroups = variants.flatMap((variant) => measuresOfGroups((variant.world ?? world).load));
-  const measures = [...new Set([...Object.keys(EXPERIMENT_MEASURES), ...ofGroups])];
+  const ofParts = variants.flatMap(({ world: { load, story } = world }) => [
+    ...measuresOfGroups(load),
+    ...measuresOfSteps(story ?? { steps: [] }).map(({ name }) => name),
+  ]);
+  const measures = [...new Set([...Object.keys(EXPERIMENT_MEASURES), ...ofParts])];
   const seeds = seedsOf(top.seeds);
   const hasMembers = isGiven('members');
   const experiment: Experiment = {

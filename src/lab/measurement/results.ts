@@ -8,6 +8,7 @@ import {
   worldOfVariant,
 } from './experiment.ts';
 import { hasMeasureBase } from './measure-bases.ts';
+import { measuresOfSteps } from './measures.ts';
 import { isScarce, OVERLOAD_MEASURES } from './overload.ts';
 import {
   groupedConfidenceInterval95,
@@ -145,7 +146,14 @@ export function reportedMeasures({
   experiment,
   outcomes,
 }: Pick<ExperimentResults, 'experiment' | 'outcomes'>): string[] {
-  if (experiment.measures.length > 0) return experiment.measures;
+  // A mean over different steps is that of none, so each step's own comes first.
+  const ofSteps = (): string[] =>
+    experiment.variants
+      .flatMap((variant) => measuresOfSteps(worldOfVariant(experiment, variant).story ?? { steps: [] }))
+      .map(({ name }) => name)
+      .filter((name) => outcomes.some(({ samples }) => name in samples));
+  if (experiment.measures.length > 0)
+    return [...new Set(experiment.measures.flatMap((one) => (one === 'stepMs' ? [...ofSteps(), one] : one)))];
   const measured = outcomes.filter(({ isHunt }) => isHunt !== true);
   const found = new Set(measured.flatMap(({ samples, values }) => [...Object.keys(samples), ...Object.keys(values)]));
   if (!experiment.variants.some((variant) => isScarce(worldOfVariant(experiment, variant))))

@@ -161,6 +161,7 @@ function notesOn(results: ExperimentResults, name: string): string[] {
   const unfollowed = shown.includes('missingWaterfalls') ? 0 : sum('missingWaterfalls');
   const silent = shown.some((one) => one.startsWith('writeMs')) ? sum('refusedWrites', 'unknownWrites') : 0;
   const unread = shown.some((one) => one.startsWith('readMs')) ? sum('refusedReads') : 0;
+  const broken = new Set(outcomes.flatMap(({ story }) => story?.brokenOnPurpose ?? []));
   const isUnanswered = hasWrites(world.load) && outcomes.length > 0 && sum('writes') === 0;
   const lacking =
     measures.length > 0
@@ -177,6 +178,7 @@ function notesOn(results: ExperimentResults, name: string): string[] {
   return [
     missed > 0 && `faults that found no victim, since nobody led: ${missed}`,
     idle > 0 && `faults that changed nothing, since the victim was down or did nothing that they concern: ${idle}`,
+    broken.size > 0 && `without its safeguards it breaks ${[...broken].join(', ')}`,
     ...describeDepartures(outcomes, world),
     ...describeFormerDistortions(outcomes),
     ...lacking.filter((one) => outcomes.length > 0 && countMeasureValues(outcomes, one) === 0).map(describeEmpty),

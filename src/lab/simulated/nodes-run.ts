@@ -31,11 +31,12 @@ import type { ExperimentApi } from './experiment-api.ts';
 import { formatViolationReasons, runEndingForViolations } from './load.ts';
 import { ExperimentCluster, type VariantModules } from './nodes/cluster.ts';
 import { createNodeFaultTarget } from './nodes/faults.ts';
-import { type NodeWorkload, runInBackground, startDeploymentWorkload, startStoryWorkload } from './nodes/workloads.ts';
+import { type NodeWorkload, runInBackground, startStoryWorkload } from './nodes/workloads.ts';
 import type { RunObserver } from './observed-group.ts';
 import { watchFields } from './nodes/field-watch.ts';
 import { membersNearestTo } from '#src/lab/measurement/nearness.ts';
-import { manifestsOfStory } from '#src/sim/story/steps.ts';
+import { storyOfPods } from '#src/lab/story/pods-story.ts';
+import type { StoryJudgement } from '#src/lab/story/running-checks.ts';
 
 const whyMax = 3;
 /** The time after the end of the run within which all nodes must reach the same state. */
@@ -59,30 +60,33 @@ export async function runFullNodeExperiment(
   const checked = isChecked ? new CheckedStoryRun(cluster, run, modules.invariants) : undefined;
   const { sim } = cluster;
   let measured: Measured = { values: {}, samples: {} };
+  let watched: StoryJudgement = {};
   let hasBegun = false;
   let story = undefined as MeasuredStory | undefined;
   await sim.play(async () => {
     await cluster.found();
     if (cluster.moduleFaults.size > 0) return;
     const api = cluster.api();
-    story =
-      checked?.story ??
-      (run.world.story && new MeasuredStory(api, run.world, { loseAgent: (name) => cluster.loseAgent(name) }));
-    const workload = await (story === undefined
-      ? startDeploymentWorkload(cluster, { api, world: run.world, policy: modules.policy })
-      : (checked?.start() ?? startStoryWorkload(cluster, story, manifestsOfStory(run.world.story!))));
-    if (story !== undefined) {
+    // The Pods of `pods` must name the policy's scheduler.
+    const { schedulerName } = (modules.policy ?? {}) as { schedulerName?: string };
+    const plan = run.world.story ?? storyOfPods(run.world.pods, { label: 'run', schedulerName });
+    const hooks = { loseAgent: (name: string) => cluster.loseAgent(name) };
+    story = checked?.story ?? new MeasuredStory(cluster.waterfall?.api(api) ?? api, run, plan, hooks);
+    const workload = await (checked?.start() ?? startStoryWorkload(cluster, story, run.world));
+    if (run.world.story !== undefined) {
       // Stored times have whole seconds. If every seed began at the same part of one, `minReadySeconds` would be cut by that part in all.
       const phaseMs = createPrng(run.seed, 'story').below(1000);
       await sim.until(() => false, 1000 - ((sim.world.nowMs() + phaseMs) % 1000));
     }
     hasBegun = true;
-    if (story?.failure === undefined) measured = await measure(cluster, run, { api, workload, observer });
+    if (story.failure !== undefined) return;
+    measured = await measure(cluster, run, { api, workload, observer });
+    watched = await story.judge(sim);
   });
   await cluster.replicas.close();
   const [ending, why] = endingOfFullNodeRun(sim.violations, { hasBegun, moduleFaults: [...cluster.moduleFaults] });
   if (ending === 'measured' && story?.failure !== undefined) throw story.failure;
-  const judged = ending === 'measured' ? checked?.judge() : undefined;
+  const judged = ending === 'measured' ? (checked?.judge() ?? watched) : undefined;
   const planned = createEventTraceHash();
   planned.text(timedFaultsAsText(run.world, run.seed));
   return {

@@ -4,7 +4,7 @@ import { absentFor } from '#src/lab/measurement/phases.ts';
 import type { SimWorld } from '#src/sim/clock.ts';
 import type { SimCluster } from '#src/sim/cluster.ts';
 import type { SimNode } from '#src/sim/node.ts';
-import type { PodRange } from './deployment.ts';
+import type { PodRange } from '#src/lab/story/pods-story.ts';
 
 /** The nodes of a cluster, or of several. */
 export interface PodMeterNodes {

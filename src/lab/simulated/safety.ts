@@ -23,6 +23,24 @@ export async function runWithRandomFaults(
   run: ExperimentRun,
   ruleCalls: ModuleCalls = {},
 ): Promise<ExperimentRunOutcome> {
+  const { lifecycle, rules, core, mutations } = run.variant;
+  if (lifecycle === undefined) return huntConsensus(ports, run, ruleCalls);
+  const { playStoryWithRandomFaults } = await import('#src/lab/story/random-runs.ts');
+  const ofStory = await playStoryWithRandomFaults(run, {
+    simulate: (play) => ports.runAsyncSimulation(play),
+    lifecycle: await ports.loadFreshModuleExport(lifecycle),
+    invariants: await ports.loadFreshModuleExport(run.world.story?.checked?.invariants),
+  });
+  const changesConsensus = (rules ?? core) !== undefined || mutations.length > 0 || run.hunt?.tier === 'nodes';
+  if (ofStory.ending !== 'measured' || !changesConsensus) return ofStory;
+  return { ...ofStory, ...(await huntConsensus(ports, run, ruleCalls)) };
+}
+
+async function huntConsensus(
+  ports: SimulatedRunPorts,
+  run: ExperimentRun,
+  ruleCalls: ModuleCalls,
+): Promise<ExperimentRunOutcome> {
   const outcome = await (run.hunt?.tier === 'nodes' ? huntNodes : huntReplicas)(ports, run, ruleCalls);
   if (outcome.ending !== 'measured' || run.variant.core !== undefined) return outcome;
   const rules = await ports.loadRaftRules(run.variant.rules);

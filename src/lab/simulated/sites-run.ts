@@ -15,7 +15,7 @@ import { SimFederationUsers } from '#src/sim/sites/users.ts';
 import { type SimSite, SimSites } from '#src/sim/sites/sites.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
 import { endingOfFullNodeRun } from './nodes-run.ts';
-import { PODS_DO_NOT_RUN } from './nodes/workloads.ts';
+import { PODS_DO_NOT_RUN } from '#src/lab/story/pods-story.ts';
 import { type PodMeterNodes, RunningPodMeter } from './running-pods.ts';
 import { createSiteFaultTarget } from './site-target.ts';
 

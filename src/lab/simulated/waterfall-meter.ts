@@ -21,6 +21,7 @@ export class WaterfallMeter {
   readonly #rollouts: RecordedCall[] = [];
   readonly #nowMs: () => number;
   #beganMs = 0;
+  #hasBegun = false;
   #isFull = false;
 
   /** `nowMs` is the clock of the nodes' recorders. */
@@ -41,6 +42,7 @@ export class WaterfallMeter {
   /** Starts the measured period. Pods that were created before it are not followed. */
   begin(): void {
     this.#beganMs = this.#nowMs();
+    this.#hasBegun = true;
   }
 
   /** Returns an API for the client that changes the Deployment, whose writes begin the waterfalls. */
@@ -50,10 +52,11 @@ export class WaterfallMeter {
     let firstAttempt: RecordedCall['began'] | undefined;
     return {
       ...api,
-      call: async (turn, method, path, body) => {
-        if (method !== 'PATCH') return await api.call(turn, method, path, body);
+      call: async (...request) => {
+        const [, method, , body] = request;
+        if (method !== 'PATCH' || !this.#hasBegun) return await api.call(...request);
         const began = (firstAttempt ??= now());
-        const answer = await api.call(turn, method, path, body);
+        const answer = await api.call(...request);
         if (answer.status !== 200) return answer;
         firstAttempt = undefined;
         const revision = Number((answer.body as Deployment).metadata.resourceVersion);

@@ -1,6 +1,6 @@
 /** One run of a story that has become a measurement: it keeps its nodes, faults and checks, and its steps are timed. */
 import { Fault } from '#src/base/fault.ts';
-import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
+import type { ExperimentRun } from '#src/lab/measurement/experiment.ts';
 import { type ExperimentCluster, FOUNDING_MS } from '#src/lab/simulated/nodes/cluster.ts';
 import { type NodeWorkload, workloadOfStory } from '#src/lab/simulated/nodes/workloads.ts';
 import { StoryChecks } from '#src/search/actors/checks.ts';
@@ -8,6 +8,7 @@ import type { ActorStory } from '#src/search/actors/story.ts';
 import { StoryTally } from '#src/search/actors/tally.ts';
 import { MeasuredStory, STORY_SETUP_MS } from './measured-story.ts';
 import { type NodesRun, startStoryOnNodes, type StoryRunSetup } from './on-nodes.ts';
+import type { StoryJudgement } from './running-checks.ts';
 import { nameStoryNodes, simulatedStoryNodesOf } from './simulated-nodes.ts';
 
 export class CheckedStoryRun {
@@ -31,7 +32,7 @@ export class CheckedStoryRun {
 
   /** The cluster must be up. */
   get story(): MeasuredStory {
-    return (this.#story ??= new MeasuredStory(this.#cluster.api(), this.#run.world, {
+    return (this.#story ??= new MeasuredStory(this.#cluster.api(), this.#run, this.#run.world.story!, {
       loseAgent: (name) => this.#witness!.machines.loseNode(name),
       setLoad: (step) => this.#witness!.machines.setLoad!(step),
     }));
@@ -71,7 +72,7 @@ export class CheckedStoryRun {
   }
 
   /** Faults: LAB_INVARIANT, LAB_CLUSTER. */
-  judge(): Pick<ExperimentRunOutcome, 'story'> & Partial<Pick<ExperimentRunOutcome, 'ending' | 'why' | 'cause'>> {
+  judge(): StoryJudgement {
     const { tally } = this.#setup;
     const [finding] = this.#witness!.judge();
     if (finding === undefined && !this.#isPlayed)

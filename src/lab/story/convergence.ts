@@ -21,8 +21,7 @@ export const CONVERGING_KINDS = [...Object.keys(STATUS_COUNTS), 'Job', 'Pod'];
 
 /** Returns an object that has not converged. Those with an owner are left to it. */
 export function findUnconverged(objects: readonly KubeObject[]): KubeObject | undefined {
-  const serving = (objects.filter(({ kind }) => kind === 'Pod') as Pod[]).filter(isServingPod);
-  return objects.find((object) => !object.metadata?.ownerReferences?.length && !hasConverged(object, serving));
+  return objects.find((object) => !object.metadata?.ownerReferences?.length && !hasConverged(object, objects));
 }
 
 /** Selectors may overlap, so the owner decides. A Deployment's ReplicaSets are named after it and their hash. */
@@ -33,20 +32,21 @@ function isPodOf(pod: Pod, { kind, metadata = {} }: KubeObject): boolean {
   return pod.metadata.namespace === metadata.namespace && owner?.name === name;
 }
 
-function hasConverged(object: KubeObject, serving: readonly Pod[]): boolean {
+function hasConverged(object: KubeObject, objects: readonly KubeObject[]): boolean {
   const { kind = '', metadata } = object;
   const { conditions, phase } = (object as Pod).status ?? {};
   if (kind === 'Job') return isConditionTrue(conditions, 'Complete');
-  if (kind === 'Pod') return phase === 'Succeeded' || serving.includes(object as Pod);
+  if (kind === 'Pod') return phase === 'Succeeded' || isServingPod(object as Pod);
   const counts = STATUS_COUNTS[kind];
   if (counts === undefined) return true;
   const { spec, status = {} } = object as Workload;
   const wanted = spec.replicas ?? status['desiredNumberScheduled'] ?? 0;
-  // After the loss of a Pod the status is outdated for a moment, and no generation shows that.
-  const own = serving.filter((pod) => isPodOf(pod, object));
+  const isOwn = (one: KubeObject): boolean =>
+    one.kind === 'Pod' && isServingPod(one as Pod) && isPodOf(one as Pod, object);
   return (
     status['observedGeneration'] === metadata?.generation &&
-    own.length >= wanted &&
-    counts.every((name) => (status[name] ?? 0) === wanted)
+    counts.every((name) => (status[name] ?? 0) === wanted) &&
+    // After the loss of a Pod the status is outdated for a moment, and no generation shows that.
+    objects.filter(isOwn).length >= wanted
   );
 }

@@ -12,7 +12,7 @@ import { factsAfterAutoscaler } from '#src/search/actors/autoscaler-guarantees.t
 import { factsAfterEviction } from '#src/search/actors/budget-guarantees.ts';
 import { CONVERGES, type StoryChecks, withWaitingPods } from '#src/search/actors/checks.ts';
 import { listNewlyRolledOutDaemonSets } from '#src/search/actors/daemon-set-guarantees.ts';
-import { factsAfterExcuse } from '#src/search/actors/excuses.ts';
+import { factsAfterExcuse, selfAndChildren } from '#src/search/actors/excuses.ts';
 import {
   countContainerCrashes,
   isServingPod,
@@ -27,7 +27,7 @@ import { factsAfterRecovery } from '#src/search/actors/recovery.ts';
 import type { ActorFaultCounts, ActorStory } from '#src/search/actors/story.ts';
 import type { StoryAnswer } from '#src/search/actors/tally.ts';
 import { broken } from '#src/sim/check.ts';
-import { isSameObject, manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
+import { isSameObject, manifestsOfStory, type StoryStep, titleOfObject } from '#src/sim/story/steps.ts';
 import type { RecordedChange } from './recorder.ts';
 import { whyRecordedPodWaits } from './waiting-pods.ts';
 
@@ -61,6 +61,21 @@ export function orderHistory(
     return (LANE_KINDS as string[]).includes(kind) && namespaces.has(namespace) && name !== 'kubernetes';
   };
   return [...changes.filter(isOwn), ...marks].sort((a, b) => a.revision - b.revision);
+}
+
+/** No rollout is to blame for the Pods that the user takes away or orphans, or that go with their ReplicaSet, node or namespace. */
+export function listDisturbed(step: StoryStep, target: KubeObject, objects: readonly KubeObject[]): KubeObject[] {
+  const { kind, metadata: { name } = {} } = target;
+  const pods = objects.filter((one) => one.kind === 'Pod') as Pod[];
+  if (step.do === 'load') return [];
+  if (kind === 'Pod') return [target];
+  if (kind === 'ReplicaSet') return [target, ...selfAndChildren(target, pods)];
+  if (step.do !== 'delete') return [];
+  if (kind === 'Node') return pods.filter(({ spec }) => spec?.nodeName === name);
+  if (kind === 'Namespace') return pods.filter(({ metadata }) => metadata.namespace === name);
+  return step.cascade === 'orphan'
+    ? [...new Set(selfAndChildren(target, objects).flatMap((one) => selfAndChildren(one, pods)))]
+    : [];
 }
 
 const wasEvicted = ({ status }: Pod): boolean =>

@@ -12,7 +12,6 @@ import type { TestbedClock } from '#src/lab/controllers/stage.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import { DEFAULT_STABILIZATION_SECONDS } from '#src/search/actors/autoscaler-guarantees.ts';
 import { type StoryChecks, WAITS } from '#src/search/actors/checks.ts';
-import { selfAndChildren } from '#src/search/actors/excuses.ts';
 import { isServingPod } from '#src/search/actors/guarantees.ts';
 import { LANE_RESOURCES } from '#src/search/actors/objects.ts';
 import {
@@ -29,7 +28,7 @@ import type { FaultTarget } from '#src/sim/fault-target.ts';
 import { createPrng, type Prng } from '#src/sim/random.ts';
 import { listFieldValues } from '#src/sim/story/field-values.ts';
 import { type StepOf, type StoryStep, titleOfObject, titleOfStep } from '#src/sim/story/steps.ts';
-import { orderHistory, type StoryMark, StoryWalk, tellHistory } from './history.ts';
+import { listDisturbed, orderHistory, type StoryMark, StoryWalk, tellHistory } from './history.ts';
 import type { ObservedCluster } from './observed.ts';
 import { StoryPlayer } from './player.ts';
 import { type StoryApi, StoryRecorder } from './recorder.ts';
@@ -105,21 +104,6 @@ export function startStoryOnNodes(
 }
 
 const replicasOf = (object: KubeObject): number => (object as { spec?: { replicas?: number } }).spec?.replicas ?? 0;
-
-/** No rollout is to blame for the Pods that the user takes away or orphans, or that go with their ReplicaSet, node or namespace. */
-function listDisturbed(step: StoryStep, target: KubeObject, objects: readonly KubeObject[]): KubeObject[] {
-  const { kind, metadata: { name } = {} } = target;
-  const pods = objects.filter((one) => one.kind === 'Pod') as Pod[];
-  if (step.do === 'load') return [];
-  if (kind === 'Pod') return [target];
-  if (kind === 'ReplicaSet') return [target, ...selfAndChildren(target, pods)];
-  if (step.do !== 'delete') return [];
-  if (kind === 'Node') return pods.filter(({ spec }) => spec?.nodeName === name);
-  if (kind === 'Namespace') return pods.filter(({ metadata }) => metadata.namespace === name);
-  return step.cascade === 'orphan'
-    ? [...new Set(selfAndChildren(target, objects).flatMap((one) => selfAndChildren(one, pods)))]
-    : [];
-}
 
 /** It plays the story itself, or is the witness of a measurement that takes and times the steps (checked-run.ts). */
 export class NodesRun {

@@ -10,6 +10,7 @@ import type { ObservedObject } from './pretended-nodes.ts';
 const RETRY_MS = 100;
 const ANSWER_MS_MAX = 120_000;
 const CHANGES_MAX = 100_000;
+const WATCH_RENEWAL_MS = 5000;
 
 export type StoryApi = Pick<ExperimentApi, 'call' | 'open'>;
 
@@ -22,6 +23,16 @@ interface ObjectList {
   items: ObservedObject[];
 }
 
+/** What the recorders share that follow one cluster together, each on its own member. */
+export interface RecorderTeam {
+  /** Gets each change, in place of the recorder's own `changes` and `cluster`. */
+  see(change: RecordedChange): void;
+  /** By the path of a list, the newest revision that any of them has seen. A member that was away goes on from there. */
+  readonly revisions: Map<string, number>;
+  /** Set if faults are planned. A watch is then opened anew from time to time, since one to a machine without power never ends. */
+  readonly renewsWatches: boolean;
+}
+
 export class StoryRecorder {
   /** The objects as they are known now. Its requests go to another server until one answers. */
   readonly cluster: ObservedCluster;
@@ -32,12 +43,15 @@ export class StoryRecorder {
   readonly #failed: (error: unknown) => void;
   /** The followed kinds, by the path of their list. */
   readonly #kinds = new Map<string, string>();
-  readonly #streams = new Set<HttpStreamingResponse>();
+  /** Each with the function that ends its reading. */
+  readonly #streams = new Map<HttpStreamingResponse, () => void>();
+  readonly #team: RecorderTeam | undefined;
   #turn = 0;
   #isStopped = false;
 
   /** `failed` gets the errors of the watches: LAB_CLUSTER. */
-  constructor(api: StoryApi, time: TestbedClock, failed: (error: unknown) => void) {
+  constructor(api: StoryApi, time: TestbedClock, failed: (error: unknown) => void, team?: RecorderTeam) {
+    this.#team = team;
     this.#api = api;
     this.#failed = failed;
     this.cluster = new ObservedCluster({ time, api: { send: (...request) => this.#send(...request) } });
@@ -69,10 +83,17 @@ export class StoryRecorder {
     return true;
   }
 
+  /** For a team that `renewsWatches`: opens all watches anew, and returns a function that says whether they are open. */
+  renewWatches(): () => boolean {
+    for (const renew of this.#streams.values()) renew();
+    this.#streams.clear();
+    return () => this.#streams.size === this.#kinds.size;
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.cluster.listeners.clear();
-    for (const stream of this.#streams) stream.cancel();
+    for (const stream of this.#streams.keys()) stream.cancel();
   }
 
   async #send(...request: Parameters<TestbedApiClient['send']>): ReturnType<TestbedApiClient['send']> {
@@ -102,7 +123,9 @@ export class StoryRecorder {
   async #watch(path: string, from: string): Promise<void> {
     let revision = from;
     for (let turn = this.#turn; !this.#isStopped; turn += 1) {
+      revision = String(Math.max(Number(revision), this.#team?.revisions.get(path) ?? 0));
       const query = `?watch=true&allowWatchBookmarks=true&resourceVersion=${revision}`;
+      const openedMs = this.cluster.time.nowMs();
       for await (const line of this.#linesOf(turn, path + query)) {
         const { type, object } = JSON.parse(line) as {
           type: TestbedWatchEvent['type'] | 'BOOKMARK' | 'ERROR';
@@ -111,9 +134,11 @@ export class StoryRecorder {
         if (type === 'ERROR' && object.code === 410) throw accident(`the watch of ${path} has missed changes`);
         if (type === 'ERROR') break;
         revision = object.metadata.resourceVersion ?? revision;
+        this.#team?.revisions.set(path, Math.max(Number(revision), this.#team.revisions.get(path) ?? 0));
         if (type !== 'BOOKMARK') this.#see({ type, object: { ...object } });
       }
-      await this.cluster.time.sleep(RETRY_MS);
+      if (this.cluster.time.nowMs() < openedMs + WATCH_RENEWAL_MS || !this.#team?.renewsWatches)
+        await this.cluster.time.sleep(RETRY_MS);
     }
   }
 
@@ -121,11 +146,16 @@ export class StoryRecorder {
   async *#linesOf(turn: number, path: string): AsyncGenerator<string> {
     const stream = await this.#api.open(turn, path).catch(() => undefined);
     if (stream === undefined) return;
-    this.#streams.add(stream);
+    const { promise: renewed, resolve } = Promise.withResolvers<undefined>();
+    const renew = (): void => resolve(undefined);
+    this.#streams.set(stream, renew);
     const decoder = new TextDecoder();
+    const renews = this.#team?.renewsWatches === true;
+    if (renews) void this.cluster.time.sleep(WATCH_RENEWAL_MS).then(renew);
     try {
       for (let rest = ''; stream.status === 200 && !this.#isStopped;) {
-        const chunk = await stream.read().catch(() => undefined);
+        const read = stream.read().catch(() => undefined);
+        const chunk = await (renews ? Promise.race([read, renewed]) : read);
         if (chunk === undefined) return;
         const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
         rest = lines.pop() ?? '';
@@ -138,8 +168,10 @@ export class StoryRecorder {
   }
 
   #see(change: TestbedWatchEvent): void {
+    const recorded = { ...change, revision: Number(change.object.metadata?.resourceVersion) };
+    if (this.#team !== undefined) return this.#team.see(recorded);
     if (this.changes.length >= CHANGES_MAX) throw accident(`the story has made more than ${CHANGES_MAX} changes`);
-    this.changes.push({ ...change, revision: Number(change.object.metadata?.resourceVersion) });
+    this.changes.push(recorded);
     this.cluster.see(change);
   }
 }

@@ -1,4 +1,4 @@
-/** Starts what runs on the simulated nodes of a measurement: the Deployment of `pods`, or the manifests of a story. */
+/** Starts what runs on the simulated nodes of a measurement: its story, with the models and meters that this needs. */
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
   type ExperimentRunOutcome,
@@ -7,17 +7,14 @@ import {
   type RunMeasures,
 } from '#src/lab/measurement/experiment.ts';
 import { type MeasuredStory, STORY_SETUP_MS } from '#src/lab/story/measured-story.ts';
+import { allowedPodsOf, type PodRange } from '#src/lab/story/pods-story.ts';
 import { loadStoryContainers, runStoryContainers } from '#src/lab/story/simulated-containers.ts';
 import { provisionVolumes, taintServers } from '#src/lab/story/worker-nodes.ts';
 import type { SimCluster } from '#src/sim/cluster.ts';
-import { DeploymentClient } from '../deployment.ts';
-import type { ExperimentApi } from '../experiment-api.ts';
+import { manifestsOfStory } from '#src/sim/story/steps.ts';
 import { podHostsOfCluster, RunningPodMeter } from '../running-pods.ts';
 import { type ExperimentCluster, FOUNDING_MS } from './cluster.ts';
 import { StoredPodMeter } from './stored-pods.ts';
-import type { KubeObject } from '#src/api/object.ts';
-
-export const PODS_DO_NOT_RUN = "the Pods do not run; a simulated node has 8 cores for 'pods.replicas' times 'pods.cpu'";
 
 export interface NodeWorkload {
   /** Begins the window. */
@@ -32,68 +29,65 @@ export interface NodeWorkload {
 export const runInBackground = (sim: SimCluster, work: Promise<unknown>): void =>
   void work.catch((error: unknown) => sim.report({ kind: 'mistake', message: errorMessageOf(error) }));
 
-export async function startDeploymentWorkload(
+/** Applies the story's `setup`, and waits until that runs. */
+export async function startStoryWorkload(
   cluster: ExperimentCluster,
-  { api, world, policy }: { api: ExperimentApi; world: ExperimentWorld; policy: unknown },
+  story: MeasuredStory,
+  world: ExperimentWorld,
 ): Promise<NodeWorkload> {
   const { sim, moduleFaults } = cluster;
-  const deployment = new DeploymentClient(cluster.waterfall?.api(api) ?? api, world);
-  const hasChanges = (world.pods.rollouts ?? 0) + (world.pods.starts ?? 0) > 0;
-  const pods = new RunningPodMeter(
-    podHostsOfCluster(sim),
-    world.pods.replicas,
-    hasChanges ? () => deployment.allowed : undefined,
-  );
-  // The Pods must name the policy's scheduler.
-  const { schedulerName } = (policy ?? {}) as { schedulerName?: unknown };
-  runInBackground(sim, deployment.create(typeof schedulerName === 'string' ? schedulerName : undefined));
-  await sim.demand(PODS_DO_NOT_RUN, FOUNDING_MS, () => moduleFaults.size > 0 || pods.running() === world.pods.replicas);
-  const stored = new StoredPodMeter(sim.nodes, () => deployment.allowed.most);
+  if (world.story !== undefined) {
+    const manifests = manifestsOfStory(world.story);
+    if (manifests.some(({ kind }) => kind === 'HorizontalPodAutoscaler'))
+      loadStoryContainers(sim, story.cluster, story.loads);
+    sim.models
+      .add(runStoryContainers(sim, story.cluster, []))
+      .add(provisionVolumes(story.cluster, story.fail, manifests));
+  }
+  const withoutPods = sim.agents.length > 0 ? sim.nodes.map(({ name }) => name) : [];
+  let isSetUp = false;
+  void taintServers(story.cluster, withoutPods)
+    .then(() => story.setUp())
+    .catch(story.fail)
+    .then(() => void (isSetUp = true));
+  await sim.demand("'setup' has not ended", FOUNDING_MS + STORY_SETUP_MS, () => isSetUp || moduleFaults.size > 0);
+  return world.story === undefined ? withPodMeters(cluster, story, world.pods) : workloadOfStory(story);
+}
+
+/** Only for `pods` is it known how many Pods there should be at each moment. */
+function withPodMeters(cluster: ExperimentCluster, story: MeasuredStory, spec: ExperimentWorld['pods']): NodeWorkload {
+  const { sim } = cluster;
+  const allowed = (): PodRange => allowedPodsOf(spec, story.step);
+  const hasChanges = (spec.rollouts ?? 0) + (spec.starts ?? 0) > 0;
+  const pods = new RunningPodMeter(podHostsOfCluster(sim), spec.replicas, hasChanges ? allowed : undefined);
+  const stored = new StoredPodMeter(sim.nodes, () => allowed().most);
   sim.checks.push(() => stored.sample());
-  if (hasChanges) deployment.follow();
+  const workload = workloadOfStory(story);
   return {
     play() {
       pods.begin();
       stored.begin();
       cluster.refusedCreates = 0;
-      return deployment.play('run');
+      return workload.play();
     },
     endWindow() {
       pods.end();
-      deployment.endWindow();
+      workload.endWindow();
     },
-    isSettled: () => pods.isSettled() && deployment.isSettled(),
+    isSettled: () => pods.isSettled() && workload.isSettled(),
     finish() {
       const { gaps, ...missing } = pods.measures();
-      const changes = deployment.measures();
-      deployment.stop();
-      const refused = world.pods.quota !== undefined && { refusedCreates: cluster.refusedCreates };
+      const refused = spec.quota !== undefined && { refusedCreates: cluster.refusedCreates };
       const values = { freeNodes: pods.freeNodes, ...stored.values(), ...refused };
-      return { ...joinRunMeasures(missing, { values }, changes), gaps };
+      return { ...joinRunMeasures(missing, { values }, workload.finish()), gaps };
     },
   };
-}
-
-export async function startStoryWorkload(
-  { sim }: ExperimentCluster,
-  story: MeasuredStory,
-  manifests: readonly KubeObject[],
-): Promise<NodeWorkload> {
-  if (manifests.some(({ kind }) => kind === 'HorizontalPodAutoscaler'))
-    loadStoryContainers(sim, story.cluster, story.loads);
-  sim.models
-    .add(runStoryContainers(sim, story.cluster, []))
-    .add(provisionVolumes(story.cluster, story.fail, manifests));
-  const withoutPods = sim.agents.length > 0 ? sim.nodes.map(({ name }) => name) : [];
-  const setUp = taintServers(story.cluster, withoutPods).then(() => story.setUp());
-  await sim.settled("'setup'", setUp.catch(story.fail), FOUNDING_MS + STORY_SETUP_MS);
-  return workloadOfStory(story);
 }
 
 export function workloadOfStory(story: MeasuredStory): NodeWorkload {
   return {
     play: () => story.play(),
-    endWindow: () => undefined,
+    endWindow: () => story.endWindow(),
     isSettled: () => story.isSettled(),
     finish() {
       story.stop();

@@ -1,0 +1,95 @@
+/** Plays a measurement's story under random faults and with all checks, before a changed controller is measured. */
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import type { ExperimentRun, ExperimentRunOutcome, ExperimentWorld } from '#src/lab/measurement/experiment.ts';
+import { StoryChecks } from '#src/search/actors/checks.ts';
+import { ACTOR_STORY_DEFAULTS, type ActorStory, NO_ACTOR_FAULTS } from '#src/search/actors/story.ts';
+import { StoryTally } from '#src/search/actors/tally.ts';
+import { storyOfPods } from './pods-story.ts';
+import { playStoryOnSimulatedNodes } from './simulated-nodes.ts';
+
+/** Seeds take these in turn. A lost Pod excuses a controller that takes one too many, so not every run may lose one. */
+const RANDOM_FAULTS = [
+  { ...NO_ACTOR_FAULTS, leaderChanges: 1, lostPods: 1, crashes: 1 },
+  { ...NO_ACTOR_FAULTS, leaderChanges: 1 },
+];
+/** A few Pods show what many would, and both `maxSurge` and `maxUnavailable` are at least 1 of four. */
+const PODS_MAX = 4;
+
+export interface RandomRunHost {
+  simulate<T>(play: (settle: () => Promise<void>) => Promise<T>): Promise<T>;
+  /** The default exports of the variant's `lifecycle`, and of the story's `invariants`. */
+  lifecycle: unknown;
+  invariants: unknown;
+}
+
+/** A finding counts only if the built-in controllers do not have it under the same seed. Faults: those of a story. */
+export async function playStoryWithRandomFaults(
+  run: ExperimentRun,
+  host: RandomRunHost,
+): Promise<ExperimentRunOutcome> {
+  const { world, variant, seed } = run;
+  const built = { ...storyOfWorld(world, seed), without: (variant.without ?? []) as ActorStory['without'] };
+  const play = async (story: ActorStory, lifecycle: unknown) => {
+    const tally = new StoryTally(story);
+    const setup = { story, seed, tally, checks: new StoryChecks(story, { default: host.invariants }, tally) };
+    return {
+      tally,
+      findings: await host.simulate((settle) => playStoryOnSimulatedNodes(setup, { settle, lifecycle })),
+    };
+  };
+  const { tally, findings } = await play({ ...built, lifecycle: variant.lifecycle! }, host.lifecycle).catch(withWayOut);
+  const usual = findings.length === 0 ? [] : (await play(built, undefined).catch(withWayOut)).findings;
+  const own = findings.find(({ cause }) => !usual.some((one) => one.cause === cause));
+  const checks = tally.checks().filter(({ applied }) => applied > 0);
+  return {
+    variant: variant.name,
+    isHunt: true,
+    seed,
+    ending: own === undefined ? 'measured' : 'unsafe',
+    why: own === undefined ? [] : [own.message, ...(own.lines ?? [])],
+    ...(own && { cause: own.cause }),
+    values: {},
+    samples: {},
+    story: { checks, doubts: [], accepted: [] },
+    models: [...tally.models],
+    virtualMs: 0,
+    worldHash: '',
+    traceHash: '',
+  };
+}
+
+function withWayOut(error: unknown): never {
+  if (!isFault(error, 'LAB_CLUSTER') && !isFault(error, 'LAB_STORY')) throw error;
+  throw new Fault(
+    'LAB_CLUSTER',
+    `${errorMessageOf(error)}; 'safety: { seeds: 0 }' measures without these runs`,
+    'never',
+  );
+}
+
+function storyOfWorld({ story, pods, agents, members }: ExperimentWorld, seed: number): ActorStory {
+  const replicas = Math.min(pods.replicas, PODS_MAX);
+  const small = {
+    replicas,
+    cpu: Math.min(pods.cpu, 100),
+    rollouts: 1,
+    starts: 1,
+    burst: Math.min(pods.burst ?? 1, PODS_MAX),
+  };
+  const { setup, steps } = story ?? storyOfPods(small, { label: 'run' });
+  const hasOwnFaults = Object.values(story?.checked?.faults ?? {}).some((count) => count > 0);
+  return {
+    ...ACTOR_STORY_DEFAULTS,
+    name: 'the random runs',
+    pods: 'stepwise',
+    spansRollouts: true,
+    nodes: story === undefined ? ACTOR_STORY_DEFAULTS.nodes : (agents ?? members),
+    waive: pods.waive ?? [],
+    ...story?.checked,
+    faults: hasOwnFaults ? story!.checked!.faults : RANDOM_FAULTS[seed % RANDOM_FAULTS.length]!,
+    setup,
+    steps: steps.map((step) =>
+      'target' in step ? { ...step, target: step.target.replace(/^Node\/a(?=\d+$)/, 'Node/node-') } : step,
+    ),
+  };
+}
