@@ -64,10 +64,9 @@ export class SharedBandwidth {
         this.#update(flow);
       },
       clear: () => {
-        this.#advance();
+        this.#setSending(flow, false);
         flow.items.length = 0;
         this.#count(flow, -flow.queuedBytes);
-        this.#update(flow);
       },
     };
   }
@@ -85,7 +84,10 @@ export class SharedBandwidth {
   }
 
   #update(flow: FlowState): void {
-    const isSending = flow.items.length > 0 && !flow.isHeld;
+    this.#setSending(flow, flow.items.length > 0 && !flow.isHeld);
+  }
+
+  #setSending(flow: FlowState, isSending: boolean): void {
     if (isSending === this.#sending.has(flow)) return;
     this.#advance();
     if (isSending) this.#sending.add(flow);
