@@ -36,6 +36,15 @@ type CommitFor = (
   matchIndex: number,
 ) => { commitIndex: number; commitTerm?: number };
 
+/**
+ * A probe with more bytes than this is repeated without its entries. Every answer to a heartbeat repeats the probe, so on
+ * a link that needs longer than a heartbeat interval for one, the copies would fill it for good.
+ */
+const REPEATED_PROBE_BYTES_MAX = 4096;
+
+const bytesOfEntries = (entries: readonly RaftEntry[]): number =>
+  entries.reduce((sum, { data }) => sum + data.length, 0);
+
 export class LogReplicator {
   /** The replication progress of each member other than the leader. Empty if this member is not the leader. */
   readonly progress = new Map<NodeId, FollowerProgress>();
@@ -98,7 +107,7 @@ export class LogReplicator {
    * Sends the entries that the member lacks, as far as flow control allows, or just the commit index if the member does
    * not have it.
    */
-  send(to: NodeId, progress: FollowerProgress): void {
+  send(to: NodeId, progress: FollowerProgress, repeatsProbe = false): void {
     if (this.#waits(to)) return;
     const log = this.#log;
     const { inflightMessagesMax: messagesMax, inflightBytesMax: bytesMax, appendBytesMax } = this.#limits;
@@ -111,7 +120,8 @@ export class LogReplicator {
         this.#outbox.wantSnapshot(to);
         return;
       }
-      const entries = nextIndex <= log.lastIndex ? log.slice(nextIndex, log.lastIndex, appendBytesMax) : [];
+      const lacking = nextIndex <= log.lastIndex ? log.slice(nextIndex, log.lastIndex, appendBytesMax) : [];
+      const entries = repeatsProbe && bytesOfEntries(lacking) > REPEATED_PROBE_BYTES_MAX ? [] : lacking;
       const isNews = entries.length > 0 || progress.sentCommit < this.#office.commitIndex;
       if (!isNews && replication.state !== 'probe') return;
       progress.sentCommit = this.#office.commitIndex;
@@ -121,7 +131,7 @@ export class LogReplicator {
       if (replication.state === 'probe') {
         replication.sent = true;
       } else if (replication.state === 'replicate' && entries.length > 0) {
-        const bytes = entries.reduce((sum, entry) => sum + entry.data.length, 0);
+        const bytes = bytesOfEntries(entries);
         replication.inflight.push({ lastIndex: nextIndex - 1 + entries.length, bytes });
         replication.inflightBytes += bytes;
         progress.nextIndex += entries.length;
@@ -160,9 +170,10 @@ export class LogReplicator {
     // When a new leader's first heartbeat is answered, its first entries have only just been sent, so do not send them
     // again.
     const isFirst = tick - progress.sinceTick < this.#limits.heartbeatTicks && progress.generation === 1;
+    const repeatsProbe = progress.replication.state === 'probe' && progress.replication.sent;
     if (progress.replication.state === 'probe') progress.replication.sent &&= isFirst;
     else if (progress.replication.state === 'replicate') this.#askForMatch(from, progress, tick);
-    if (progress.matchIndex < this.#log.lastIndex) this.send(from, progress);
+    if (progress.matchIndex < this.#log.lastIndex) this.send(from, progress, repeatsProbe);
   }
 
   snapshotSent(progress: FollowerProgress, ok: boolean): void {

@@ -74,6 +74,12 @@ export interface ReplicaSettings {
   appendBytesMax: number;
 }
 
+/**
+ * The size up to which calls are combined into an entry, and entries into a message. A member hears nothing of its leader
+ * while one message is on the link, so that must take less than an election timeout: 0.1 s at 5 Mbit/s.
+ */
+export const BATCH_BYTES_TARGET = 64 * 1024;
+
 export const DEFAULT_REPLICA_SETTINGS: ReplicaSettings = {
   tickMs: 10,
   heartbeatMs: 50,
@@ -98,7 +104,7 @@ export const DEFAULT_REPLICA_SETTINGS: ReplicaSettings = {
   checkEntries: 100_000,
   deepCheckMs: 30 * 60_000,
   uncommittedBytesMax: 64 * 1024 * 1024,
-  appendBytesMax: 1024 * 1024,
+  appendBytesMax: BATCH_BYTES_TARGET,
 };
 
 /** Returns the memory limits that suit a server with this much memory. From 8 GiB on, they equal the defaults. */
@@ -132,7 +138,7 @@ export const IDLE_HEARTBEAT_FACTOR = 4;
  */
 export const LEADER_LEASE_FRACTION = 0.75;
 
-/** The maximum size of one log entry. A single larger transaction gets an entry of its own. */
+/** A large log entry. Earlier releases combined calls up to this size. */
 export const RAFT_ENTRY_BYTES_MAX = 1024 * 1024;
 /**
  * The maximum size of one `propose` call; larger ones fail with REPLICA_TOO_LARGE. Objects are at most 1.5 MiB, as with
@@ -183,6 +189,13 @@ export const NEW_LEADER_FIRST_BATCH_BYTES_MAX = 256 * 1024;
  * means a lost link.
  */
 export const PROPOSAL_FORWARD_TIMEOUT_MS = 1000;
+/**
+ * That timeout grows by the time in which a link of this rate, 1 Mbit/s, carries the proposal. A large one would
+ * otherwise be sent again while it is still on its way.
+ */
+export const SLOWEST_LINK_BYTES_PER_MS = 125;
+/** A link that has brought this many bytes of entries within that timeout is busy, and not lost. */
+export const BUSY_LINK_BYTES = 16 * 1024;
 /** The delay before a retry after a rejection or a lost message. */
 export const REPLICA_RETRY_DELAY_MS = 20;
 /** The time that the leader has to answer a ReadIndex request. */

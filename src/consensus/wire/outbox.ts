@@ -20,7 +20,7 @@ export function estimateEncodedBytes(value: unknown, depth = 0): number {
  */
 const UNREAD_BYTES_MAX = 64 * 1024 * 1024;
 /** A new frame is started above this size, so that a heartbeat does not wait behind a large frame. */
-const FRAME_BYTES_TARGET = 256 * 1024;
+const FRAME_BYTES_TARGET = 64 * 1024;
 /** A frame up to this size arrives as quickly as a ping alone, even on a slow link. */
 const SMALL_FRAME_BYTES = 1024;
 

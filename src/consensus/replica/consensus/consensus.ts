@@ -67,6 +67,8 @@ export class RaftDriver {
   readonly lostLeaders = new LeaderLossHistory();
   readonly ticker: RaftTicker;
   observer: RaftObserver | undefined;
+  /** The bytes of all entries that leaders have sent to this process. */
+  receivedEntryBytes = 0;
   readonly #parts: Parts;
   readonly #raft: Raft;
   readonly #logWrites: RaftLogWriter;
@@ -367,6 +369,7 @@ export class RaftDriver {
     if (this.#isStopped) return;
     const { members, state } = this.#parts;
     const received = owned(validateRaftMessage(message));
+    if (received.type === 'append') for (const { data } of received.entries) this.receivedEntryBytes += data.length;
     members.availability.heard(from);
     if (from === this.#raft.leader) this.#isLeaderLinkLost = false;
     this.leaderWait.heard(from);

@@ -10,6 +10,9 @@ import type { ProposalMessage } from '../message-validation.ts';
 import * as limits from '../settings.ts';
 import { isLargeProposeCall, type ProposeCall } from './calls.ts';
 
+/** Set while the leader's answer is late behind its entries: when to look again, and the bytes that had come by now. */
+export type BusyLinkMark = { untilMs: number; receivedBytes: number };
+
 export type InFlightBatchItem = {
   session: string;
   /** The item's sequence number; 0 for the item that opens the session. */
@@ -18,7 +21,9 @@ export type InFlightBatchItem = {
   bytes: Uint8Array;
   version: StoreCommandVersion;
   transactions: number;
-  progress: { state: 'unsent'; notBefore: number } | { state: 'sent' | 'accepted'; leader: NodeId; term: number };
+  progress:
+    | { state: 'unsent'; notBefore: number }
+    | { state: 'sent' | 'accepted'; leader: NodeId; term: number; busyLink?: BusyLinkMark };
   /**
    * The number of times that the item was sent without a definite rejection. Each such attempt may have reached a log.
    */
@@ -129,7 +134,7 @@ export function groupBatchItemsIntoMessages(items: readonly InFlightBatchItem[])
   const groups: InFlightBatchItem[][] = [];
   let bytes = Infinity;
   for (const item of items) {
-    if (bytes + item.bytes.length > limits.RAFT_ENTRY_BYTES_MAX || groups.at(-1)?.[0]?.version !== item.version) {
+    if (bytes + item.bytes.length > limits.BATCH_BYTES_TARGET || groups.at(-1)?.[0]?.version !== item.version) {
       groups.push([]);
       bytes = 0;
     }
@@ -156,7 +161,7 @@ function firstItemOf(calls: readonly ProposeCall[], start: number): ProposeCall[
   for (let at = start; at < calls.length; at++) {
     const call = calls[at]!;
     const isFull =
-      bytes + call.body.length > limits.RAFT_ENTRY_BYTES_MAX || count + call.count > limits.BATCH_ITEM_TRANSACTIONS_MAX;
+      bytes + call.body.length > limits.BATCH_BYTES_TARGET || count + call.count > limits.BATCH_ITEM_TRANSACTIONS_MAX;
     if (joined.length > 0 && (isFull || call.version !== joined[0]!.version)) break;
     joined.push(call);
     bytes += call.body.length;

@@ -14,7 +14,7 @@ import {
 import type { RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaContext } from '../parts.ts';
 import { type ProposalMessage, validateProposalMessage } from '../message-validation.ts';
-import { RAFT_ENTRY_BYTES_MAX, UNAPPLIED_BYTES_MAX } from '../settings.ts';
+import { BATCH_BYTES_TARGET, UNAPPLIED_BYTES_MAX } from '../settings.ts';
 
 export const RAFT_PROPOSE_RPC = 'replica.propose';
 
@@ -99,7 +99,7 @@ export class LeaderProposalBatcher {
       const size = taken.items.reduce((sum, item) => sum + BATCH_ITEM_HEADER_BYTES + item.length, 0);
       // Put items of different command versions into separate entries, so that an item whose version is not allowed yet
       // does not block the others.
-      const fits = bytes + size <= RAFT_ENTRY_BYTES_MAX && group[0]?.version === taken.version;
+      const fits = bytes + size <= BATCH_BYTES_TARGET && group[0]?.version === taken.version;
       if (group.length > 0 && !fits) {
         this.#proposeGroup(group);
         group = [];

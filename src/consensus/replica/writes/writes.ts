@@ -28,6 +28,7 @@ import type { RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaStateMachine } from '../state/state.ts';
 import * as limits from '../settings.ts';
 import { PendingProposeCalls, type ProposeCall, unknownOutcomeFault } from './calls.ts';
+import { ForwardWindow } from './forward-window.ts';
 import {
   buildProposalMessage,
   groupBatchItemsIntoMessages,
@@ -54,6 +55,8 @@ export class ReplicaWriter implements Proposer {
   #waiting: ProposeCall[] = [];
   readonly #items = new InFlightBatchItems();
   #session: { id: string; isOpen: boolean } | undefined;
+  /** The window towards the leader of this term. */
+  #forwards = { term: 0, window: new ForwardWindow(), isFull: false };
   #isFlushDue = false;
   /** The memory for the calls' encoded transactions until they are copied into an item. */
   readonly #arena = new ByteArena();
@@ -167,6 +170,9 @@ export class ReplicaWriter implements Proposer {
     this.#waiting = this.#waiting.filter(({ settled }) => !settled);
     let isDue = false;
     for (const item of this.#items.all()) {
+      const mark = item.progress.state === 'sent' ? item.progress.busyLink : undefined;
+      if (mark !== undefined && mark.untilMs <= now && !this.#waitsBehindEntries(item, mark.receivedBytes))
+        item.progress = { state: 'unsent', notBefore: 0 };
       for (const call of item.calls) if (isOver(call) && !call.settled) this.#expire(call, item.uncertainAttempts > 0);
       if (item.sequence !== 0 && item.calls.every(({ settled }) => settled)) this.#items.remove(item);
       else if (item.uncertainAttempts === 0 && item.calls.some(({ settled }) => settled))
@@ -227,15 +233,25 @@ export class ReplicaWriter implements Proposer {
     const { leader } = this.#parts.consensus;
     if (leader === undefined) return;
     const now = this.#parts.clock.monotonicMs();
+    if (this.#forwards.term !== leader.term)
+      this.#forwards = { term: leader.term, window: new ForwardWindow(), isFull: false };
+    const forwards = this.#forwards;
+    const window = leader.id === this.#parts.self ? undefined : forwards.window;
+    forwards.isFull = false;
     const due: InFlightBatchItem[] = [];
     for (const item of this.#items.all()) {
       if (item.progress.state !== 'unsent' || item.progress.notBefore > now) continue;
       if (item.uncertainAttempts === 0 && this.#endOutdated(item)) continue;
+      if (window?.hasRoomFor(item.bytes.length) === false) {
+        forwards.isFull = true;
+        continue;
+      }
+      window?.sent(item.bytes.length);
       item.progress = { state: 'sent', leader: leader.id, term: leader.term };
       item.uncertainAttempts++;
       due.push(item);
     }
-    for (const group of groupBatchItemsIntoMessages(due)) void this.#send(leader.id, group);
+    for (const group of groupBatchItemsIntoMessages(due)) void this.#send(leader.id, group, window);
   }
 
   /**
@@ -266,30 +282,56 @@ export class ReplicaWriter implements Proposer {
     return true;
   }
 
-  async #send(leader: NodeId, items: InFlightBatchItem[]): Promise<void> {
+  async #send(leader: NodeId, items: InFlightBatchItem[], window: ForwardWindow | undefined): Promise<void> {
     const attempt = items.map((item) => item.progress);
+    const receivedBytes = this.#parts.consensus.receivedEntryBytes;
+    const bytes = items.reduce((sum, item) => sum + item.bytes.length, 0);
+    const sentMs = this.#parts.clock.monotonicMs();
     try {
-      await this.#handOver(leader, buildProposalMessage(items));
+      await this.#handOver(leader, buildProposalMessage(items), bytes);
+      window?.ended(bytes, this.#parts.clock.monotonicMs() - sentMs);
+      if (this.#forwards.isFull) this.#flushLater();
       for (const [at, item] of items.entries()) {
         // A leader change may have started another attempt in the meantime, which is settled by its own reply.
         if (item.progress === attempt[at] && item.progress.state === 'sent') item.progress.state = 'accepted';
       }
     } catch (error) {
+      window?.ended(bytes, Infinity);
       // The item is resent whether it was definitely rejected or not. Only the error reported at the deadline differs.
       const isCertain = isFault(error) && CERTAIN_REFUSALS.has(error.code);
       const notBefore = this.#parts.clock.monotonicMs() + limits.REPLICA_RETRY_DELAY_MS;
       for (const [at, item] of items.entries()) {
         if (isCertain) item.uncertainAttempts--;
-        if (item.progress === attempt[at]) item.progress = { state: 'unsent', notBefore };
+        if (item.progress !== attempt[at]) continue;
+        if (!isFault(error, 'WIRE_TIMEOUT') || !this.#waitsBehindEntries(item, receivedBytes))
+          item.progress = { state: 'unsent', notBefore };
       }
     }
   }
 
+  /**
+   * Returns true, and marks the item, if many entries have come since `receivedBytes`. The link then works, and the leader's
+   * answer waits behind them. A copy of the item would go into the log too, and so keep the link full after any surge.
+   */
+  #waitsBehindEntries({ progress, calls }: InFlightBatchItem, receivedBytes: number): boolean {
+    const { clock, consensus } = this.#parts;
+    const isBusy = consensus.receivedEntryBytes - receivedBytes >= limits.BUSY_LINK_BYTES;
+    // The item that opens a session has no deadline that would end its wait.
+    if (!isBusy || progress.state !== 'sent' || calls.length === 0) return false;
+    const untilMs = clock.monotonicMs() + limits.PROPOSAL_FORWARD_TIMEOUT_MS;
+    progress.busyLink = { untilMs, receivedBytes: consensus.receivedEntryBytes };
+    return true;
+  }
+
   /** Resolves when the items are in the leader's log, which does not guarantee that they will be committed. */
-  async #handOver(leader: NodeId, message: ProposalMessage): Promise<void> {
+  async #handOver(leader: NodeId, message: ProposalMessage, bytes: number): Promise<void> {
     const { self, peers } = this.#parts;
-    if (leader === self) await this.leaderBatch.accept(self, message);
-    else await peers.request(leader, RAFT_PROPOSE_RPC, message, { timeoutMs: limits.PROPOSAL_FORWARD_TIMEOUT_MS });
+    if (leader === self) return void (await this.leaderBatch.accept(self, message));
+    // In whole timeouts, so that a small message changes nothing.
+    const timeouts = Math.floor(bytes / limits.SLOWEST_LINK_BYTES_PER_MS / limits.PROPOSAL_FORWARD_TIMEOUT_MS);
+    await peers.request(leader, RAFT_PROPOSE_RPC, message, {
+      timeoutMs: (1 + timeouts) * limits.PROPOSAL_FORWARD_TIMEOUT_MS,
+    });
   }
 
   // ── settling items with their outcomes ──────────────────────────────────────────────────────
