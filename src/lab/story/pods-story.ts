@@ -41,7 +41,10 @@ export function storyOfPods(pods: Pods, own: { label: string; schedulerName?: st
     setup: manifestsOf(pods, own.schedulerName),
     steps,
     kinds: ['Deployment', 'ReplicaSet', 'Pod'],
-    setupLimit: { ms: SETUP_MS, why: PODS_DO_NOT_RUN },
+    setupLimit: {
+      ms: SETUP_MS,
+      why: `${PODS_DO_NOT_RUN}, and a thin link may need longer than ${SETUP_MS / 1000} s for them`,
+    },
     // The first rollout and the first start are made in any case.
     isOptional: (at) => (at < rollouts ? at > 0 : at >= rollouts + STEPS_OF_START && steps[at]!.do === 'sleep'),
     nextRequired: (at) => (at < rollouts ? rollouts : steps.length),

@@ -12,8 +12,9 @@ const RANDOM_FAULTS = [
   { ...NO_ACTOR_FAULTS, leaderChanges: 1, lostPods: 1, crashes: 1 },
   { ...NO_ACTOR_FAULTS, leaderChanges: 1 },
 ];
-/** A few Pods show what many would, and both `maxSurge` and `maxUnavailable` are at least 1 of four. */
-const PODS_MAX = 4;
+/** A few Pods show what many would. Of three, none may be unavailable in a rollout, and of eight, two may. */
+const POD_COUNTS = [3, 3, 8, 8];
+const BURST_MAX = 4;
 
 export interface RandomRunHost {
   simulate<T>(play: (settle: () => Promise<void>) => Promise<T>): Promise<T>;
@@ -68,13 +69,13 @@ function withWayOut(error: unknown): never {
 }
 
 function storyOfWorld({ story, pods, agents, members }: ExperimentWorld, seed: number): ActorStory {
-  const replicas = Math.min(pods.replicas, PODS_MAX);
+  const replicas = POD_COUNTS[seed % POD_COUNTS.length]!;
   const small = {
     replicas,
     cpu: Math.min(pods.cpu, 100),
     rollouts: 1,
     starts: 1,
-    burst: Math.min(pods.burst ?? 1, PODS_MAX),
+    burst: Math.min(pods.burst ?? 1, BURST_MAX),
   };
   const { setup, steps } = story ?? storyOfPods(small, { label: 'run' });
   const hasOwnFaults = Object.values(story?.checked?.faults ?? {}).some((count) => count > 0);

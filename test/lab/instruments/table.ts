@@ -93,6 +93,7 @@ const POD = {
   spec: { containers: [{ name: 'a', image: 'a' }] },
 };
 const APART = { here: 'n1', there: 'n2 n3' };
+const SLOW_DISK = { faults: [{ at: '0s', 'slow-disk': 'all', by: '200ms', for: '1s' }] };
 const WORK = { work: { message: '10us', kilobyte: '1us', request: '10us' } };
 const FULL = { workload: { ask: 1 }, settings: { schedulerName: 'bin-packing-scheduler' } };
 const SITE_LOSS = { faults: [{ at: '0s', power: 'n3', for: '20s' }], duration: '12s' };
@@ -122,6 +123,14 @@ export const ROWS: Row[] = [
   part('network.loss', 0.1, TIMED),
   part('network.links', [{ between: ['n1', 'n2'], delay: '15ms' }], GROUPS),
   part('disk.sync', '20ms', GROUPS, { given: AT_LEADER, effect: ['writeMs', 18, 60] }),
+  part('network.bandwidth', '1Mbit', GROUPS),
+  part('disk.bandwidth', '1MB', GROUPS),
+  part('work.queue', 1, GROUPS, { given: { work: { request: '30ms' }, ...AT_LEADER } }),
+  part('load.changes', [{ at: '500ms', for: '1s', writesPerSecond: 100 }], GROUPS, { effect: ['writes', 30, 130] }),
+  part('load.timeout', '100ms', GROUPS, { given: SLOW_DISK }),
+  part('load.retries', 1, GROUPS, { given: { ...SLOW_DISK, load: { timeout: '100ms' } } }),
+  part('load.backoff', '200ms', GROUPS, { given: { ...SLOW_DISK, load: { timeout: '100ms', retries: 1 } } }),
+  part('load.retryBudget', 0, GROUPS, { given: { ...SLOW_DISK, load: { timeout: '100ms', retries: 3 } } }),
   part('work.message', '1ms', GROUPS, { given: WORK }),
   part('work.kilobyte', '1ms', GROUPS, { given: WORK }),
   part('work.request', '5ms', GROUPS, { given: { ...WORK, ...AT_LEADER }, effect: ['writeMs', 4.9, 12] }),
@@ -203,8 +212,8 @@ export const ROWS: Row[] = [
   entryPart('faults.draw', { draw: ['kill'], whom: 'n1' }, ['isolate'], TIMED),
   entryPart('faults.whom', { draw: ['kill'], whom: 'n1' }, 'n2', TIMED),
   entryPart('network.links.between', { between: ['n1', 'n2'], delay: '9ms' }, ['n1', 'n3'], GROUPS),
-  ...Object.entries({ from: 'n3', to: 'n3', delay: '20ms', jitter: '9ms', loss: 0.2 }).map(([name, value]) =>
-    entryPart(`network.links.${name}`, { from: 'n1', to: 'n2', delay: '9ms' }, value, GROUPS),
+  ...Object.entries({ from: 'n3', to: 'n3', delay: '20ms', jitter: '9ms', loss: 0.2, bandwidth: '200kbit' }).map(
+    ([name, value]) => entryPart(`network.links.${name}`, { from: 'n1', to: 'n2', delay: '9ms' }, value, GROUPS),
   ),
   ...['uniform', 'normal', 'longTailed'].map((name) => ({
     ...part('network.delay', { [name]: ['2ms', '3ms'] }, GROUPS),
@@ -321,14 +330,18 @@ const BUSY_GROUP = {
   ],
 };
 const BUSY_CORE = { ...BUSY_GROUP, faults: [BUSY_GROUP.faults[0], { at: '4s', pause: 'leader', for: '1s' }] };
-const BUSY_PODS = { pods: { rollouts: 1, starts: 1, quota: 9, waterfall: true } };
+// The power cut may take the records of the first rollout with it.
+const BUSY_PODS = { pods: { rollouts: 2, starts: 1, quota: 9, waterfall: true } };
 const OF_PODS = 'replacedMs lostPods mostLostPods missingPodSeconds doubledPods';
 const OF_NODES =
   'rolloutMs unfinishedRollouts podStartMs unfinishedStarts createdPods excessPods refusedCreates freeNodes ' +
   'firstTrafficMs storedMs storedShare trafficCommits rolloutCommits missingWaterfalls';
 const OF_SCHEDULER = 'gpuAllocated gpuFragments cpuAllocated memoryAllocated waitS unplacedPods';
 const OF_GROUP = Object.keys(EXPERIMENT_MEASURES).filter(
-  (name) => !`${OF_PODS} ${OF_NODES} ${OF_SCHEDULER} busy stepMs unfinishedSteps`.split(' ').includes(name),
+  (name) =>
+    !`${OF_PODS} ${OF_NODES} ${OF_SCHEDULER} busy stepMs podReadyMs burstMs unfinishedSteps queuedLinkBytes queuedDiskBytes`
+      .split(' ')
+      .includes(name),
 );
 const OF_CORE = OF_GROUP.filter((name) => name !== 'elections' && name !== 'unseatedMs');
 const MEASURED: Record<Column, { given: File; measures: string }> = {

@@ -27,8 +27,13 @@ test.serial("safety runs have the file's members, unless it lets the seed draw t
 });
 
 test.serial('a core must make progress with the quorums that it names, and is told to name them', async (t) => {
-  t.like(await playSafetyRun('safety: { members: drawn }\ncore: ./cores/flexible-paxos.ts'), { ending: 'measured' });
-  t.regex((await playSafetyRun(`safety: { members: drawn }\ncore: ${CORES}#unnamed`)).why.join(), /name its 'quorums'/);
+  t.like(await playSafetyRun('safety: { members: drawn, first: 4 }\ncore: ./cores/flexible-paxos.ts'), {
+    ending: 'measured',
+  });
+  t.regex(
+    (await playSafetyRun(`safety: { members: drawn, first: 4 }\ncore: ${CORES}#unnamed`)).why.join(),
+    /name its 'quorums'/,
+  );
   t.regex((await playSafetyRun(`members: 5\ncore: ${CORES}#withStranger`)).why.join(), /n8.* as quorums/);
 });
 

@@ -21,9 +21,9 @@ variants:
   },
 );
 
-test.serial('whole nodes pay for their bytes too', async (t) => {
+test.serial('whole nodes pay for their bytes too, and their API answers a write with the object', async (t) => {
   const mean = await askTrial(t, `${LARGE_WRITES}tier: nodes\nnetwork: { bandwidth: 100Mbit }\nmeasures: [goodput]`);
-  assertNear(t, mean('goodput'), [62.5], 0.07);
+  assertNear(t, mean('goodput'), [125 / 3], 0.07);
 });
 
 test.serial('a follower with a thin card leaves the rest of the leader’s card to the other', async (t) => {
