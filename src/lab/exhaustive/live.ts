@@ -9,7 +9,7 @@ import type { Deviation } from '#src/search/actors/whole-runs/deviations.ts';
 import { playDeviations, type WholeRunFinding } from '#src/search/actors/whole-runs/play.ts';
 import { tellActorStep } from '#src/search/actors/words.ts';
 import type { ActorsSimWorld } from '#src/search/actors/world.ts';
-import type { EntryWitness } from './entries.ts';
+import { faultOfSteps, type EntryWitness } from './entries.ts';
 import { concludeEntries, entriesOf } from './entry-outcome.ts';
 import { describeCauses, numberedLine } from './entry-text.ts';
 import { beginTimedSearch, type StorySearchOptions } from './exhaustive.ts';
@@ -84,7 +84,8 @@ export async function searchLiveStory(
     },
     replayOf: async (witness, isShown) => ({
       saved: { deviations: witness.deviations ?? [], rule: witness.broken.rule },
-      lines: isShown && !isInterrupted ? [describeRepeats(await countRepeats(witness))] : [],
+      lines:
+        isShown && !isInterrupted ? [describeRepeats(await countRepeats(witness)), ...noteOnStandIns(witness)] : [],
     }),
   });
   const doubt = isInterrupted ? 'it was interrupted' : whyTooShallow(searched, options.depth);
@@ -108,6 +109,12 @@ export async function replayLiveFinding(
   }
   return { findings, passedCount };
 }
+
+/** The search cannot tell the memory of a stand-in, which stands for something that outlasts the operator, from the operator's own. */
+const noteOnStandIns = ({ steps }: EntryWitness): string[] =>
+  /^(?:kill|leader-change|second-instance|stale-state)$/.test(faultOfSteps(steps) ?? '')
+    ? ['the new process has lost all memory, also that of your stand-ins; if one keeps state, this may be its finding']
+    : [];
 
 const describeRepeats = (count: number): string => `it came back in ${count} of ${LIVE_REPLAYS} replays`;
 

@@ -74,7 +74,7 @@ export const STORY_ENGINES = {
   reconciler: {
     title: "the search of a controller's 'reconcile'",
     fields: CONTROLLER_FIELDS,
-    steps: [...STEPS, 'serverSide'],
+    steps: [...STEPS, 'serverSide', 'subresource'],
     faults: CONTROLLER_FAULT_KINDS,
   },
   measurement: {

@@ -107,6 +107,8 @@ function stepOf(field: YamlField, reading: StoryReading): StoryStep | undefined 
   }
 }
 
+const NODE_NAME_PREFIXES: Partial<Record<StoryEngine, string>> = { reconciler: 'node-', controller: 'pretended-' };
+
 function targetOf(
   field: YamlField,
   { namespace, selector }: Record<string, YamlField>,
@@ -124,8 +126,12 @@ function targetOf(
   const builtIn = BUILT_IN_KINDS.find(({ kind, resource, shortNames }) =>
     [kind.toLowerCase(), resource, ...shortNames].includes(word.toLowerCase()),
   );
+  const kind = builtIn?.kind ?? word;
+  // One file serves the search and a real cluster, which give their nodes different names.
+  const prefix = kind === 'Node' ? NODE_NAME_PREFIXES[engine] : undefined;
+  const own = prefix === undefined ? name : name?.replace(/^(?:node|pretended)-(?=\d+$)/, prefix);
   return {
-    target: `${builtIn?.kind ?? word}${name === undefined ? '' : `/${name}`}`,
+    target: `${kind}${own === undefined ? '' : `/${own}`}`,
     ...(namespace?.isGiven && { namespace: namespace.text('default') }),
     ...(selector?.isGiven && { selector: readTextMap(selector) }),
   };

@@ -5,7 +5,7 @@
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { decodeObjectOfKind } from '#src/api/decode.ts';
-import { findKindByName } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByName } from '#src/api/kinds.ts';
 import { GENERATED_NAME_SUFFIX_LENGTH, generateObjectName } from '#src/api/names.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -259,7 +259,7 @@ export class StoryStore {
       log.commit([{ conditions: [], operations: [{ type: 'delete', key }] }]);
     const write = copyOfWrite(pooled.write);
     if ('object' in write && !pooled.isOfController) {
-      const decoded = decodedAsOverHttp(write.object);
+      const decoded = decodedAsOverHttp(write.object, slot.resource);
       if (decoded instanceof Error)
         return { to: from, answer: remembered(this.#errors, decoded.message, () => decoded) };
       write.object = decoded;
@@ -380,9 +380,13 @@ async function createPrerequisites(client: Client, write: Write): Promise<void> 
   if (kind === 'Pod') await create(SERVICE_ACCOUNTS, { kind: 'ServiceAccount', metadata: { name } }, { namespace });
 }
 
-/** The registry's own client takes typed objects, and a manifest may have a number for a quantity, as in `cpu: 1`. */
-function decodedAsOverHttp(object: KubeObject): KubeObject | Error {
-  const kind = findKindByName(object.apiVersion ?? '', object.kind ?? '');
+/**
+ * The registry's own client takes typed objects, and a manifest may have a number for a quantity, as in `cpu: 1`. Go sends
+ * null for an empty field of a custom object, which decoding drops.
+ */
+function decodedAsOverHttp(object: KubeObject, stored: ApiKind): KubeObject | Error {
+  const custom = stored.custom !== undefined && stored.kind === object.kind ? stored : undefined;
+  const kind = custom ?? findKindByName(object.apiVersion ?? '', object.kind ?? '');
   try {
     return kind === undefined ? object : decodeObjectOfKind(object, kind, { fieldValidation: 'Ignore' }).object;
   } catch (error) {

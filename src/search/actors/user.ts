@@ -166,7 +166,9 @@ export class StoryUser {
     const namespaces = new Map<string, string | undefined>();
     for (const object of this.#manifests) {
       const title = titleOfObject(object);
-      if (remembered(namespaces, title, () => namespaceOf(object, story)) !== namespaceOf(object, story))
+      // The guarantees of Kontiki's own controllers know an object by its title alone.
+      const key = story.reconciler === undefined ? title : `${title} ${namespaceOf(object, story)}`;
+      if (remembered(namespaces, key, () => namespaceOf(object, story)) !== namespaceOf(object, story))
         throw storyFault(story, `${title} is in two namespaces; give one of them another name`);
     }
     const fixed = this.#manifests.flatMap((object) => {
@@ -328,6 +330,8 @@ export class StoryUser {
         });
       const asked = this.asked[draft.history.facts.told]!.get(slot) ?? [];
       try {
+        if (story.reconciler !== undefined && slot.resource.hasStatus && patchesOnlyStatus(step))
+          throw new Error("the API ignores a status in a patch of the object; add 'subresource: status' to the step");
         const write = patchOf(slot, patchOfStep(step, [...asked, draft.stored(slot)!.object]));
         const subresource = step.do === 'patch' ? step.subresource : undefined;
         return this.#poolWrite(subresource === undefined ? write : ({ ...write, subresource } as Write));
@@ -368,6 +372,11 @@ export class StoryUser {
     });
   }
 }
+
+const patchesOnlyStatus = (step: TargetedStep): boolean =>
+  step.do === 'patch' &&
+  step.subresource === undefined &&
+  Object.keys(JSON.parse(step.patch) as object).join() === 'status';
 
 function evictingTaintsOf(version: ObjectVersion | undefined): string[] {
   if (version?.slot.lane !== NODE_LANE) return [];

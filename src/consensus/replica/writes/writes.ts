@@ -326,7 +326,7 @@ export class ReplicaWriter implements Proposer {
   /** Resolves when the items are in the leader's log, which does not guarantee that they will be committed. */
   async #handOver(leader: NodeId, message: ProposalMessage, bytes: number): Promise<void> {
     const { self, peers } = this.#parts;
-    if (leader === self) return void (await this.leaderBatch.accept(self, message));
+    if (leader === self) return await this.leaderBatch.accept(self, message);
     // In whole timeouts, so that a small message changes nothing.
     const timeouts = Math.floor(bytes / limits.SLOWEST_LINK_BYTES_PER_MS / limits.PROPOSAL_FORWARD_TIMEOUT_MS);
     await peers.request(leader, RAFT_PROPOSE_RPC, message, {

@@ -13,7 +13,7 @@ import { tellChange } from '../words.ts';
 import { type EndComparer, EndComparison, type EndDifference, GENERATED_SUFFIX } from './end-comparison.ts';
 import { type StoryReconciler, WAITS_MAX } from './reconciler.ts';
 import { DELETIONS_COUNTED_MAX } from './state.ts';
-import { failsOnOwnObject, refuseLimitsOfModel } from './limits.ts';
+import { failsOnOwnObject, refuseLimitsOfModel, saysNotFound } from './limits.ts';
 import type { ReconcileTask } from './tasks.ts';
 import { draftForRehearsal } from './worker.ts';
 import { withoutTimesInNames } from './timestamps.ts';
@@ -115,9 +115,20 @@ export class ReconcilerGuarantees {
       if (why !== undefined) return [this.#answer(WAKE_UPS, task, HOLDS), this.#answer(CONVERGES, task, broken(why))];
       return [
         this.#answer(WAKE_UPS, task, woken, changed && { other: steadyTitleOf(changed.slot.title) }),
-        isJudged ? this.#answer(CONVERGES, task, ends, { error }) : { rule: CONVERGES, answer: NOT_OVER },
+        isJudged
+          ? this.#answer(CONVERGES, task, ends, { error, ...this.#lackOfDeleted(state, task, error) })
+          : { rule: CONVERGES, answer: NOT_OVER },
       ];
     });
+  }
+
+  /** A reconcile may rightly keep failing if the user has deleted what it needs too early. A control then excuses it. */
+  #lackOfDeleted({ history }: StateDraft, task: ReconcileTask, error = ''): { difference: string } | undefined {
+    const deleted = this.#story.steps
+      .slice(0, history.facts.told)
+      .flatMap((step) => (step.do === 'delete' && step.target !== task.slot?.title ? step.target : []))
+      .find((target) => saysNotFound(error, target.split('/')[1]!));
+    return deleted === undefined ? undefined : { difference: `${task.title} lacks ${deleted}` };
   }
 
   #noteCalmError({ title }: ReconcileTask, error: string | undefined): void {

@@ -28,6 +28,8 @@ interface RestingReconcile {
 export const failsOnOwnObject = ({ reconciler }: StateDraft, error = ''): boolean =>
   reconciler!.made.some(({ slot }) => error.includes(`"${slot.name}" already exists`));
 
+export const saysNotFound = (error: string, name: string): boolean => error.includes(`"${name}" not found`);
+
 /** Faults: SIM_RECONCILER_UNJUDGED. */
 export function refuseLimitsOfModel(
   state: StateDraft,

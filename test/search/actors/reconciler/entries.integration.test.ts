@@ -128,3 +128,64 @@ test.serial('a stored finding that names its one check passes the others on its 
   const file = fileWith(stored.replace('FOLDER', import.meta.dirname).replace('NODE', process.execPath), 'json');
   t.regex((await briefLab('replay', file)).text, /^✘ .*leaks: ClusterRole\/a-2/);
 });
+
+const WIDGETS = {
+  apiVersion: 'apiextensions.k8s.io/v1',
+  kind: 'CustomResourceDefinition',
+  metadata: { name: 'widgets.example.com' },
+  spec: {
+    group: 'example.com',
+    scope: 'Namespaced',
+    names: { kind: 'Widget', plural: 'widgets' },
+    versions: [
+      {
+        name: 'v1',
+        served: true,
+        storage: true,
+        subresources: { status: {} },
+        schema: {
+          openAPIV3Schema: {
+            type: 'object',
+            properties: {
+              spec: { type: 'object', properties: { parts: { type: 'array', items: { type: 'string' } } } },
+              status: { type: 'object', properties: { phase: { type: 'string' } } },
+            },
+          },
+        },
+      },
+    ],
+  },
+};
+const WIDGET = { apply: [WIDGETS, { apiVersion: 'example.com/v1', kind: 'Widget', metadata: { name: 'w' } }] };
+const runOnce = async (habit: string, story: object[]): Promise<string> =>
+  (await briefLab('run', fileOf(habit, story), '--deviations', '1')).text;
+
+test.serial('a null in an update of a custom object is dropped, as by an API server', async (t) => {
+  t.regex(await runOnce('sends-null', [WIDGET, CREATE]), /^✔ /);
+});
+
+test.serial('a step can write a status, and one that the API would ignore is a mistake', async (t) => {
+  const status = { status: { phase: 'Done' } };
+  const patch = { patch: 'Widget/w', with: status };
+  t.regex(
+    await runOnce('logs', [WIDGET, CREATE, { ...patch, subresource: 'status' }, { wait: 'Widget/w', until: status }]),
+    /^✔ /,
+  );
+  t.regex(await runOnce('logs', [WIDGET, CREATE, patch]), /^\? .*mistake.*add 'subresource: status'/);
+});
+
+test.serial('a story may name a node as a real cluster does, and have one name in two namespaces', async (t) => {
+  const twin = { apply: { ...CREATE.apply, metadata: { name: 'a', namespace: 'other' } } };
+  const label = { patch: 'Node/pretended-1', with: { metadata: { labels: { a: 'b' } } } };
+  t.regex(await runOnce('logs', [CREATE, twin, label]), /^✔ /);
+});
+
+test.serial('to fail for lack of an object that the user has deleted early is a note', async (t) => {
+  const issuer = { apply: { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'issuer' } } };
+  const remove = { delete: 'Secret/issuer' };
+  t.regex(
+    await runOnce('needs-issuer', [issuer, CREATE, remove]),
+    /^✔ [^]*! if the user acts early: .*"issuer" not found/,
+  );
+  t.notRegex(await runOnce('needs-issuer', [issuer, remove, CREATE]), /^✔ /);
+});

@@ -64,6 +64,15 @@ const BEFORE_SECRET = {
   lists: async ({ metadata }) => annotate(metadata.name, { all: (await listMapNames()).join() }),
   'sorts-list': async ({ metadata }) =>
     annotate(metadata.name, { all: (await listMapNames()).sort((a, b) => a.localeCompare(b)).join() }),
+  async 'needs-issuer'({ metadata }) {
+    if (metadata.annotations?.signed !== undefined) return;
+    if ((await call('GET', `${SECRETS}/issuer`)) === undefined) throw new Error('secrets "issuer" not found');
+    await annotate(metadata.name, { signed: 'yes' });
+  },
+  async 'sends-null'() {
+    const path = '/apis/example.com/v1/namespaces/default/widgets/w';
+    await call('PUT', path, { ...(await call('GET', path)), spec: { parts: null } });
+  },
   'gives-up': () => Promise.reject(new Error('no licence')),
   'tests-version'({ metadata: { name, resourceVersion } }) {
     const condition = { op: 'test', path: '/metadata/resourceVersion', value: resourceVersion };
