@@ -35,8 +35,17 @@ export interface SimNetwork {
   refuseBulk(name: string, refused: boolean): void;
   /** Replaces the next frame that this node receives with these bytes, as a buggy peer might send them. */
   garble(name: string, bytes: Uint8Array): void;
+  /** Sets the one tap, which also sees the links that are open already. */
+  tapFrames(tap: SimFrameTap): void;
   setQuality(quality: LinkLatency): void;
   crash(name: string, kind: 'power' | 'process'): void;
+}
+
+/** Sees the frames of all peer links. Both methods get the same array for one frame. */
+export interface SimFrameTap {
+  sent(frame: Uint8Array, sender: SimTcpSocket): void;
+  /** Returns the frame that the receiver gets. */
+  arriving(frame: Uint8Array): Uint8Array;
 }
 
 interface Hello {
@@ -52,6 +61,7 @@ interface Troubles {
   accepted: Map<string, SimTcpSocket[]>;
   /** Bytes that replace a node's next frame. */
   garbled: Map<string, Uint8Array>;
+  tap?: SimFrameTap;
 }
 
 export function createSimNetwork({ world, prng }: { world: SimWorld; prng: Prng }): SimNetwork {
@@ -77,6 +87,7 @@ export function createSimNetwork({ world, prng }: { world: SimWorld; prng: Prng 
     healAll: () => fabric.healAll(),
     names: () => fabric.names(),
     garble: (name, bytes) => void troubles.garbled.set(name, bytes),
+    tapFrames: (tap) => void (troubles.tap = tap),
     setQuality(quality) {
       fabric.quality = quality;
     },
@@ -85,7 +96,7 @@ export function createSimNetwork({ world, prng }: { world: SimWorld; prng: Prng 
 }
 
 function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troubles): Transport {
-  const { refused, accepted: doors, garbled } = troubles;
+  const { refused, accepted: doors } = troubles;
   return {
     listen({ host, port, identity: first, frameBytesMax, accept, guests }) {
       const error = fabric.unbindable.get(host);
@@ -103,7 +114,7 @@ function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troub
         if (own === undefined || !isTrusted(hello, own.authorityPem)) return { refused: distrust(`${host}:${port}`) };
         accepted.add(end);
         const peer = peerOf(hello.certificatePem, `${end.remote.name}:0`);
-        guests?.accept(linkOf(end, peer, { frameBytesMax, garbled }), hello.kind, name);
+        guests?.accept(linkOf(end, peer, { frameBytesMax, troubles, kind: hello.kind }), hello.kind, name);
         return { answer: own.certificatePem };
       };
       const listener = fabric.listen(place, {
@@ -124,7 +135,7 @@ function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troub
               place.name,
               [...(doors.get(place.name) ?? []), end].filter((one) => one.place.ends.has(one)),
             );
-          accept(linkOf(end, peerOf(certificatePem, `${end.remote.name}:0`), { frameBytesMax, garbled }), kind);
+          accept(linkOf(end, peerOf(certificatePem, `${end.remote.name}:0`), { frameBytesMax, troubles, kind }), kind);
           return { answer: identity.certificatePem };
         },
       });
@@ -151,7 +162,7 @@ function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troub
       const peer = peerOf(answer as string, address);
       const trusted = verifySimCertificate(answer as string, identity.authorityPem, place.clock.wallMs());
       if (trusted && (expectedCommonName === undefined || peer.commonName === expectedCommonName))
-        return linkOf(end, peer, { frameBytesMax, garbled });
+        return linkOf(end, peer, { frameBytesMax, troubles, kind });
       end.close('not trusted');
       if (!trusted) throw distrust(address);
       throw new Fault(
@@ -183,8 +194,9 @@ function connectFault(address: string, error: unknown): Fault {
 function linkOf(
   end: SimTcpSocket,
   peer: LinkPeer,
-  { frameBytesMax, garbled }: { frameBytesMax: number; garbled: Map<string, Uint8Array> },
+  { frameBytesMax, troubles, kind }: { frameBytesMax: number; troubles: Troubles; kind: LinkKind },
 ): TransportLink {
+  const { garbled } = troubles;
   let drain: (() => void) | undefined;
   let wasFull = false;
   let handleFrame: ((frame: Uint8Array) => void) | undefined;
@@ -198,14 +210,17 @@ function linkOf(
     send(frame) {
       // Copy the frame, because the sender may reuse its buffer and the receiver's is overwritten after the call. A
       // Buffer's `slice` would not copy.
-      end.send(new Uint8Array(frame), frame.length);
+      const copy = new Uint8Array(frame);
+      end.send(copy, frame.length);
+      if (kind === 'peer') troubles.tap?.sent(copy, end);
       if (end.bufferedBytes() > drainAboveBytes) wasFull = true;
     },
     bufferedBytes: () => end.bufferedBytes(),
     onFrame(handle) {
       handleFrame = handle;
       end.onItem((item) => {
-        const frame = garbled.get(end.place.name) ?? (item as Uint8Array);
+        const arrived = troubles.tap?.arriving(item as Uint8Array) ?? (item as Uint8Array);
+        const frame = garbled.get(end.place.name) ?? arrived;
         garbled.delete(end.place.name);
         if (frame.length > frameBytesMax) {
           end.close(`a frame of ${frame.length} bytes is over ${frameBytesMax}`);

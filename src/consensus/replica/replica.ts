@@ -59,6 +59,11 @@ export interface Replica {
   /** The consensus core itself, for checkers that compare nodes. */
   readonly raft: Raft;
   /**
+   * The driver of the core, through which the simulator reads the election timer and makes it expire. A replica around an
+   * experiment's own core has none.
+   */
+  readonly consensus?: Pick<RaftDriver, 'drive' | 'ticker' | 'stalled'>;
+  /**
    * Operations that remove old data from disk and memory, and the snapshot receiver, which the simulator's search
    * inspects.
    */

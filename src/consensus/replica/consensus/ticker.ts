@@ -98,6 +98,11 @@ export class RaftTicker {
     this.#timer?.cancel();
   }
 
+  /** The monotonic time at which the core's next timer is due, and the length of a tick. */
+  get deadline(): { dueMs: number; tickMs: number } {
+    return { dueMs: this.#tickedMs + this.#untilDue() * this.#tickMs, tickMs: this.#tickMs };
+  }
+
   /** Delivers the elapsed ticks without triggering a deadline. Call it before an input that may postpone a deadline. */
   catchUp(): void {
     if (this.#running) this.#advance(this.#ticksLeft() - 1);

@@ -1,0 +1,28 @@
+/** Reads the election timer of a simulated node, and makes it expire early. */
+import type { SimNode } from './node.ts';
+
+export type ElectionTimer =
+  | { state: 'running'; leftMs: number; lengthMs: number }
+  /** A leader has no election timer. The core of a node whose disk hangs gets no ticks. */
+  | { state: 'leading' | 'down' | 'frozen' | 'diskHangs' };
+
+/** Reading changes nothing in the run. */
+export function readElectionTimer({ process }: SimNode): ElectionTimer {
+  const replica = process?.node.inspect();
+  if (process === undefined || replica?.consensus === undefined || !replica.isRunning) return { state: 'down' };
+  if (process.clock.paused) return { state: 'frozen' };
+  const { raft, consensus } = replica;
+  if (raft.role === 'leader') return { state: 'leading' };
+  if (consensus.stalled !== undefined) return { state: 'diskHangs' };
+  const { tickMs, dueMs } = consensus.ticker.deadline;
+  const lengthMs = (raft.silentTicks + raft.ticksUntilDue()) * tickMs;
+  return { state: 'running', leftMs: Math.max(0, dueMs - process.clock.turnMs()), lengthMs };
+}
+
+/** Gives the node's Raft core at once all ticks until its election timeout. The timer must be running. */
+export function expireElectionTimer({ process }: SimNode): void {
+  const consensus = process!.node.inspect()!.consensus!;
+  // Ticks that the core is still owed would otherwise shorten its next wait.
+  consensus.ticker.catchUp();
+  consensus.drive((raft) => raft.tick(raft.ticksUntilDue()));
+}
