@@ -45,7 +45,11 @@ export function summarizeScene(scene: ClusterScene): { headline: string; sentenc
   const quorum = Math.floor(voters.length / 2) + 1;
   const canLead = (node: SceneNode, links = WORKING_LINKS): boolean =>
     couldLeadQuorum(node.name, voters, selfReportsSeenBy(node, scene, links));
-  const candidate = answering.find((node) => node.report?.role === 'candidate' && canLead(node));
+  const candidates = answering.filter((node) => node.report?.role === 'candidate' && canLead(node));
+  const [candidate] = candidates;
+  const rivals = candidates.filter(({ report }) => report?.term === candidate?.report?.term).map(({ name }) => name);
+  if (rivals.length > 1)
+    return told(`${rivals.join(' and ')} stand for election`, `Each needs ${quorum} of ${voters.length} votes.`);
   if (candidate !== undefined)
     return told(
       `${candidate.name} stands for election`,

@@ -1,7 +1,8 @@
 /**
  * One run of the playground: whole simulated nodes that a user watches and breaks. A browser's worker and `lab replay` run
  * this same code. The run depends only on its script: not on how time is advanced, and not on how often it is looked at.
- * Read next: script.ts, player.ts (real time, steps and going back), scenarios.ts, worker/ (the ports of a browser).
+ * Read next: script.ts, player.ts (real time, steps and going back), scenarios.ts, traffic.ts (messages and timers),
+ * worker/ (the ports of a browser).
  */
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
@@ -12,12 +13,15 @@ import type { ClusterScene, LiveAction, LiveFault, LiveWrite, NodeReport } from 
 import { KONTIKI_VERSION } from '#src/node/version.ts';
 import { SimApiClient } from '#src/sim/api-client.ts';
 import type { SimCluster } from '#src/sim/cluster.ts';
+import { expireElectionTimer, readElectionTimer } from '#src/sim/election-timer.ts';
 import { FaultInjector } from '#src/sim/fault-injector.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { FaultTarget } from '#src/sim/fault-target.ts';
 import { newestStoreView } from '#src/sim/node.ts';
+import { type RaftMessageId, RaftMessageWatch } from '#src/sim/raft-messages.ts';
 import { foundPlaygroundCluster, type PlaygroundHost } from './machines.ts';
 import { applyObjects, readPastedObjects } from './manifests.ts';
+import { describeRaftMessage } from './message-words.ts';
 import {
   parsePlaygroundScript,
   PLAYGROUND_FAULTS,
@@ -25,6 +29,7 @@ import {
   type PlaygroundScript,
   RUN_MS_MAX,
 } from './script.ts';
+import { readTraffic, type Traffic } from './traffic.ts';
 
 const USER = { user: 'playground', groups: ['system:masters', 'system:authenticated'] };
 /** The timeline gets its lines about Pods at multiples of this, so that a replay has the same lines. */
@@ -44,6 +49,7 @@ export class PlaygroundRun {
   refusal: string | undefined;
   readonly #host: PlaygroundHost;
   readonly #target: FaultTarget;
+  readonly #messages: RaftMessageWatch;
   readonly #history = new ClusterHistory();
   /** The world's time at which the run's time is 0. */
   readonly #originMs: number;
@@ -62,8 +68,10 @@ export class PlaygroundRun {
     const { sim } = cluster;
     const deployed = sim.nodes[0]!.process!.node.reporter()!.write(USER, { type: 'deploy', name: 'hello' });
     await sim.settled('the first Deployment', deployed, WARM_UP_MS);
+    const messages = new RaftMessageWatch(sim.network.fabric);
+    sim.network.tapFrames(messages);
     await sim.pass(WARM_UP_MS);
-    const run = new PlaygroundRun(script, host, cluster);
+    const run = new PlaygroundRun(script, host, { ...cluster, messages });
     await run.advanceTo(0);
     return run;
   }
@@ -71,12 +79,13 @@ export class PlaygroundRun {
   private constructor(
     script: PlaygroundScript,
     host: PlaygroundHost,
-    { sim, target }: { sim: SimCluster; target: FaultTarget },
+    { sim, target, messages }: { sim: SimCluster; target: FaultTarget; messages: RaftMessageWatch },
   ) {
     this.sim = sim;
     this.#script = script;
     this.#host = host;
     this.#target = target;
+    this.#messages = messages;
     this.#injector = new FaultInjector(target);
     this.#originMs = Math.ceil(sim.world.nowMs());
   }
@@ -113,9 +122,19 @@ export class PlaygroundRun {
     return states.join(' ');
   }
 
-  /** Performs an action now, in place of all that were still to come. @throws InvalidFieldError, YamlParseError */
+  /** The messages and timers, `aheadMs` after the run's time. Slow motion draws fractions of a millisecond. */
+  traffic(aheadMs = 0): Traffic {
+    return readTraffic(this.sim, this.#messages.inFlight, this.#originMs + this.#nowMs + aheadMs);
+  }
+
+  /**
+   * Performs an action now, in place of all that were still to come.
+   * @throws InvalidFieldError, YamlParseError; LAB_CLUSTER for a message that has gone, or a timer that does not run
+   */
   async act(action: PlaygroundAction): Promise<void> {
     if (action.type === 'apply') readPastedObjects(action.manifest);
+    const obstacle = this.#whyImpossible(action);
+    if (obstacle !== undefined) throw new Fault('LAB_CLUSTER', obstacle, 'never');
     const actions = [...this.#script.actions.slice(0, this.#performed), { atMs: this.#nowMs, action }];
     this.#script = parsePlaygroundScript({ ...this.#script, actions });
     await this.advanceTo(this.#nowMs);
@@ -171,15 +190,43 @@ export class PlaygroundRun {
     return this.sim.world.epochMs + this.#originMs + this.#nowMs;
   }
 
+  #whyImpossible(action: PlaygroundAction): string | undefined {
+    if (action.type === 'drop' && this.#messages.find(action)?.isDropped !== false)
+      return `That message from ${action.from} to ${action.to} is no longer in flight. Pause the run to catch one.`;
+    if (action.type === 'timeout' && readElectionTimer(this.sim.node(action.node)).state !== 'running')
+      return `${action.node} cannot time out, because its election timer is not running.`;
+    return undefined;
+  }
+
   #perform(action: PlaygroundAction): void {
-    this.refusal = undefined;
+    // A saved action can be impossible too: the script may be edited, or of another release.
+    this.refusal = this.#whyImpossible(action);
+    if (this.refusal !== undefined) return;
     if (action.type === 'fault') this.#inject(action);
+    else if (action.type === 'drop') this.#drop(action);
+    else if (action.type === 'timeout') this.#timeOut(action.node);
     else if (action.type === 'apply') this.#request(action.node, 'apply a manifest', () => this.#apply(action));
     else if (action.type === 'heal') {
       this.#injector.heal();
       this.#injector = new FaultInjector(this.#target);
       this.#faults = this.#faults.map((fault) => ({ ...fault, endMs: Math.min(fault.endMs, this.#wallMs) }));
     } else this.#write(action.node, action);
+  }
+
+  #drop(id: RaftMessageId): void {
+    const message = this.#messages.find(id)!;
+    this.#messages.drop(message);
+    this.#note(`You drop “${describeRaftMessage(message).text}” from ${id.from} to ${id.to}`);
+  }
+
+  #timeOut(node: string): void {
+    this.#note(`You make ${node}’s election timer run out`);
+    expireElectionTimer(this.sim.node(node));
+  }
+
+  #note(text: string): void {
+    const { world } = this.sim;
+    this.#history.note({ atMs: Math.floor(world.epochMs + world.nowMs()), type: 'user', text });
   }
 
   #inject({ kind, node, partner = node, forMs, withWrite }: LiveAction & { type: 'fault' }): void {
@@ -224,14 +271,11 @@ export class PlaygroundRun {
   }
 
   #request(node: string, what: string, send: () => Promise<unknown>, { mayFail } = { mayFail: false }): void {
-    const { world } = this.sim;
-    const note = (text: string) =>
-      this.#history.note({ atMs: Math.floor(world.epochMs + world.nowMs()), type: 'user', text });
-    note(`You ask ${node} to ${what}`);
+    this.#note(`You ask ${node} to ${what}`);
     send().then(
-      () => note(`${node} confirms that your request is committed`),
+      () => this.#note(`${node} confirms that your request is committed`),
       (error: unknown) => {
-        note(`${node} has not confirmed your request`);
+        this.#note(`${node} has not confirmed your request`);
         if (!mayFail) this.refusal = `The request to ${what} has failed: ${errorMessageOf(error)}`;
       },
     );

@@ -4,16 +4,19 @@
  */
 import type { ClusterScene, LiveAction, SceneNode } from '#src/dashboard/live/live.ts';
 import { logCellOf, strandedEntriesOf } from '#src/dashboard/live/log-rows.ts';
+import type { PlayerSpeed } from './messages.ts';
+import type { PlaygroundAction } from './script.ts';
+import type { Traffic } from './traffic.ts';
 
 export const PLANTED_BUG = 'ack-before-sync';
 
 export interface ScenarioStep {
   button: string;
-  actions?: LiveAction[];
+  actions?: PlaygroundAction[];
   /** How fast the step plays; by default in real time. */
-  speed?: number;
+  speed?: PlayerSpeed;
   /** The step also ends when a check fails. */
-  until: (scene: ClusterScene) => boolean;
+  until: (scene: ClusterScene, traffic: Traffic) => boolean;
   explanation: string;
 }
 
@@ -21,6 +24,8 @@ export interface Scenario {
   title: string;
   introduction: string;
   hasBug?: true;
+  /** Its steps hold only if no time passes between them, so playing on begins the next step. */
+  isTimed?: true;
   steps: ScenarioStep[];
 }
 
@@ -34,6 +39,12 @@ const haveEqualLogs = ({ nodes, leader }: ClusterScene): boolean =>
   nodes.every(({ report, silent }) => silent === undefined && report?.commitIndex === leader?.lastIndex);
 const readyPods = ({ objects }: ClusterScene) => objects.pods.filter(({ phase }) => phase === 'ready');
 const readyVersions = (scene: ClusterScene): number => new Set(readyPods(scene).map(({ owner }) => owner)).size;
+/** The number of messages with this label that are far enough from their senders to be read. */
+const countFlying = ({ flying }: Traffic, label: string): number =>
+  flying.filter((one) => one.label === label && one.progress > 0.2).length;
+/** True if messages with this label fly, and none is still at its sender. */
+const areAllFlying = (traffic: Traffic, label: string): boolean =>
+  countFlying(traffic, label) >= Math.max(1, traffic.flying.filter((one) => one.label === label).length);
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   election: {
@@ -43,14 +54,14 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       {
         button: 'Power off n1',
         actions: [fault('power', 'n1')],
-        speed: 0.5,
+        speed: 'slowMotion',
         until: ({ nodes }) => nodes.some(({ report }) => report?.role === 'candidate'),
         explanation:
           'The links to n1 are down. The first follower to give up on it has asked, as a pre-candidate, whether it could win. Now it is a candidate: it has begun a new term and voted for itself.',
       },
       {
         button: 'Count the votes',
-        speed: 0.02,
+        speed: 'slowMotion',
         until: hasSuccessor,
         explanation:
           'Two votes of three are a majority. The new leader has committed an empty entry to begin its term.',
@@ -61,6 +72,64 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
         until: haveEqualLogs,
         explanation:
           'n1 has learned of the higher term. It follows the new leader, and has copied the entries that it missed.',
+      },
+    ],
+  },
+  'split-vote': {
+    title: 'A split vote',
+    isTimed: true,
+    introduction:
+      'The bar of each follower is its election timer. If it runs out, the follower tries to become the leader. Each heartbeat of n1 fills it again.',
+    steps: [
+      {
+        button: 'Watch a heartbeat',
+        speed: 'slowMotion',
+        // With an entry on its way, the cut could leave one follower with the longer log, and that one would win.
+        until: (scene, traffic) =>
+          countFlying(traffic, 'reply') === 2 &&
+          scene.nodes.every(({ report }) => report?.lastIndex === scene.leader?.lastIndex),
+        explanation: 'n2 and n3 have each got a heartbeat. They have restarted their timers, and answer n1.',
+      },
+      {
+        button: 'Cut off n1',
+        actions: [fault('isolate', 'n1')],
+        speed: 'slowMotion',
+        until: (_, { held }) => held.filter(({ from }) => from === 'n1').length === 2,
+        explanation:
+          'The messages of n1 no longer get through, so the timers run down. Their lengths are random: usually one runs out well before the other, and that node wins.',
+      },
+      {
+        button: 'Time out n2 and n3 together',
+        actions: [
+          { type: 'timeout', node: 'n2' },
+          { type: 'timeout', node: 'n3' },
+        ],
+        speed: 'slowMotion',
+        until: (_, traffic) => areAllFlying(traffic, 'pre-vote?'),
+        explanation:
+          'Both are pre-candidates: each asks whether it would get a vote, before it begins a new term. Neither hears a leader, so each will say that it would.',
+      },
+      {
+        button: 'Let them stand',
+        speed: 'slowMotion',
+        until: ({ nodes }, traffic) =>
+          nodes.filter(({ report }) => report?.role === 'candidate').length === 2 && areAllFlying(traffic, 'vote?'),
+        explanation:
+          'Both are candidates in the same term. Each has voted for itself, and needs one more vote. But a node has only one vote in a term.',
+      },
+      {
+        button: 'Count the votes',
+        speed: 'slowMotion',
+        until: (_, traffic) => countFlying(traffic, 'vote?') === 0 && areAllFlying(traffic, 'no'),
+        explanation:
+          'The vote is split: each refuses the other, so this term gets no leader. Both have drawn a new random length for their timers.',
+      },
+      {
+        button: 'Wait for a timer',
+        speed: 'slowMotion',
+        until: hasSuccessor,
+        explanation:
+          'One timer ran out before the other, and that node has won a later term. A split vote costs time, and no data.',
       },
     ],
   },

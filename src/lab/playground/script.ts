@@ -16,6 +16,7 @@ import {
 import { LIVE_ACTION_FIELDS } from '#src/dashboard/live/actions.ts';
 import { FAULT_BUTTONS } from '#src/dashboard/live/fault-buttons.ts';
 import type { LiveAction } from '#src/dashboard/live/live.ts';
+import type { RaftMessageId } from '#src/sim/raft-messages.ts';
 
 export const PLAYGROUND_FORMAT = 'kontiki-playground-1';
 export const PLAYGROUND_FAULTS = faultKindsWith('simulated').filter((kind) => kind in FAULT_BUTTONS);
@@ -24,7 +25,13 @@ const ACTIONS_MAX = 500;
 /** Of all manifests together. Browsers refuse much longer addresses. */
 const MANIFEST_CHARACTERS_MAX = 500_000;
 
-export type PlaygroundAction = LiveAction | { type: 'apply'; node: string; manifest: string };
+export type PlaygroundAction =
+  | LiveAction
+  | { type: 'apply'; node: string; manifest: string }
+  /** Drops a Raft message in flight. */
+  | ({ type: 'drop' } & RaftMessageId)
+  /** Makes the node's election timer expire. */
+  | { type: 'timeout'; node: string };
 
 export interface PlaygroundScript {
   format: typeof PLAYGROUND_FORMAT;
@@ -53,6 +60,8 @@ const anyAction = taggedUnionValidator('type', {
   ...LIVE_ACTION_FIELDS,
   fault: { ...LIVE_ACTION_FIELDS.fault, kind: enumValidator(PLAYGROUND_FAULTS) },
   apply: { node: stringValidator, manifest: textValidator(/\S/, 'YAML with at least one object') },
+  drop: { from: stringValidator, to: stringValidator, serial: integerRangeValidator(1) },
+  timeout: { node: stringValidator },
 });
 const validate = objectValidator({
   format: enumValidator([PLAYGROUND_FORMAT]),
@@ -72,7 +81,9 @@ export function parsePlaygroundScript(value: unknown): PlaygroundScript {
   let characters = 0;
   for (const [at, { atMs, action }] of script.actions.entries()) {
     integerRangeValidator(script.actions[at - 1]?.atMs ?? 0)(atMs, `actions[${at}].atMs`);
-    if (action.type !== 'heal') node(action.node, `actions[${at}].action.node`);
+    if (action.type === 'drop')
+      for (const end of ['from', 'to'] as const) node(action[end], `actions[${at}].action.${end}`);
+    else if (action.type !== 'heal') node(action.node, `actions[${at}].action.node`);
     if (action.type === 'fault' && FAULT_BUTTONS[action.kind]?.needsPartner)
       node(action.partner, `actions[${at}].action.partner`);
     if (action.type === 'apply') characters += action.manifest.length;

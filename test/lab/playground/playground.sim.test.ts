@@ -36,6 +36,7 @@ async function obey(player: PlaygroundPlayer, command: PlayerCommand): Promise<P
 
 const TOLD: Record<string, RegExp> = {
   election: /n1 is powered off.*(n\d) stands for .* votes for \1 .*\1 wins the election.*n1 follows \1/,
+  'split-vote': /n1 is cut off.*n2’s election timer run out.*n3’s election timer run out.*wins the election/,
   overwrite: /n1 is cut off.*n1 has not confirmed.*n1 overwrites its uncommitted entr/,
   rollout: /roll out hello.*is ready.*n1 is killed.*wins the election.*is deleted.*is ready/,
   'lost-node': /n3 is marked not ready.*is evicted from n3.*is ready on n[12].*n3 starts again/,
