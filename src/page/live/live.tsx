@@ -14,16 +14,19 @@ import { LogTable } from './logs.tsx';
 import { LinkPicture, NodeCards } from './nodes.tsx';
 import { PodColumns } from './pods.tsx';
 import { Timeline } from './timeline.tsx';
+import { RaftWordDialog } from './words.tsx';
 
 export function LiveScene(props: {
   scene: ClusterScene;
   /** Without it, the view has no buttons that change the cluster. */
   act: ((action: LiveAction) => void) | undefined;
   formatTime: (atMs: number) => string;
+  /** What only a simulator can show, and where it goes. */
+  extras?: { onLinks: ComponentChildren; belowNodes: ComponentChildren; aboveTimeline: ComponentChildren };
   /** Further buttons beside Deploy. */
   children?: ComponentChildren;
 }): JSX.Element {
-  const { scene, act, formatTime, children } = props;
+  const { scene, act, formatTime, extras, children } = props;
   const [charted, setCharted] = useState<LiveActor>();
   const { headline, sentences } = summarizeScene(scene);
   return (
@@ -36,19 +39,22 @@ export function LiveScene(props: {
       <section class="card live-board" aria-label="Nodes">
         <div class="scroll-x" ref={makeKeyboardScrollable}>
           <div class="live-columns">
-            <LinkPicture scene={scene} />
+            <LinkPicture scene={scene}>{extras?.onLinks}</LinkPicture>
             <NodeCards scene={scene} />
+            {extras?.belowNodes}
             <PodColumns scene={scene} chart={setCharted} />
             <LogTable scene={scene} />
           </div>
         </div>
       </section>
       <div class="live-side">
+        {extras?.aboveTimeline}
         <Timeline scene={scene} formatTime={formatTime} />
         <ActorList scene={scene} act={act} chart={setCharted}>
           {children}
         </ActorList>
       </div>
+      <RaftWordDialog />
       {charted && <ActorChartDialog scene={scene} actor={charted} close={() => setCharted(undefined)} />}
     </div>
   );

@@ -5,25 +5,29 @@ import type { ClusterScene } from '#src/dashboard/live/live.ts';
 import { chooseLogRows, type LogCell } from '#src/dashboard/live/log-rows.ts';
 import { useRerenderOnChange } from '../parts/store.ts';
 import { shortenPodNames, termClassOf } from './names.ts';
+import { RaftWord } from './words.tsx';
 
-const ROWS = { min: 4, max: 10 };
-/** The pixels at the window's lower edge that the playground's controls cover. */
-const FOOTER_HEIGHT = 56;
+const ROWS = { min: 3, max: 10 };
+/** The pixels at the window's lower edge that the playground's controls and the card's own edge take. */
+const FOOTER_HEIGHT = 66;
 
 /**
- * Hides the oldest rows until the newest fit the window, but not a conflict. The rows are measured,
+ * Hides the oldest rows until the newest fit the window, but not the first row of a conflict. The rows are measured,
  * because their texts wrap more the more nodes there are.
  */
 function fitRowsToWindow(table: HTMLElement): void {
   const rows = [...table.querySelectorAll<HTMLElement>('.live-row')].slice(1);
   for (const row of rows) row.style.display = '';
   const conflict = rows.findIndex((row) => row.querySelector('.is-conflicting, del') !== null);
-  const spare = rows.slice(0, Math.max(0, conflict === -1 ? rows.length - ROWS.min : conflict - 1));
+  const spare =
+    conflict === -1
+      ? rows.slice(0, -ROWS.min)
+      : [...rows.slice(0, Math.max(0, conflict - 1)), ...rows.slice(conflict + 1, -1)];
   const fits = (element: HTMLElement): boolean =>
     element.getBoundingClientRect().bottom + scrollY <= innerHeight - FOOTER_HEIGHT;
   for (const row of spare) if (!fits(table)) row.style.display = 'none';
-  // The row before a conflict shows that the logs agreed until then, so it goes only to make room for the conflict itself.
-  if (conflict > 0 && !fits(rows[conflict]!)) rows[conflict - 1]!.style.display = 'none';
+  // The row before a conflict shows that the logs agreed until then, so it goes last.
+  if (conflict > 0 && !fits(table)) rows[conflict - 1]!.style.display = 'none';
 }
 
 export function LogTable({ scene }: { scene: ClusterScene }): JSX.Element {
@@ -37,7 +41,9 @@ export function LogTable({ scene }: { scene: ClusterScene }): JSX.Element {
   return (
     <>
       <div class="live-heading">
-        <h2>Raft log</h2>
+        <h2>
+          <RaftWord name="Raft log" />
+        </h2>
         <span class="soft">each term has a colour</span>
         <label class="soft">
           <input type="checkbox" checked={withRoutine} onChange={() => setWithRoutine(!withRoutine)} /> Show routine

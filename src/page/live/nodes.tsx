@@ -1,37 +1,43 @@
 /** The servers with their roles, terms and votes, and the links between them. */
-import type { JSX } from 'preact';
+import type { ComponentChildren, JSX } from 'preact';
 import { describeVictimState } from '#src/dashboard/live/fault-buttons.ts';
 import type { ClusterScene, NodeReport, SceneNode } from '#src/dashboard/live/live.ts';
 import { type LinkState, linkStateOf, votersFor } from '#src/dashboard/live/summary.ts';
 import { termClassOf } from './names.ts';
+import { RaftWord, type RaftWordName } from './words.tsx';
 
-/** A link rises by this many pixels for each column that it spans. */
-const RISE = 17;
-const MARGIN = 9;
+/**
+ * The half ellipse that joins two of `count` columns. `left` and `width` are percentages of the picture's width. It rises by
+ * the style's `--rise` for each column that it spans.
+ */
+export function linkArcOf(columns: [number, number], count: number): { left: number; width: number; span: number } {
+  const span = Math.abs(columns[0] - columns[1]);
+  // Short links begin nearer to the edges of their nodes, so that they lie inside the long ones.
+  const inset = 0.3 / span ** 2;
+  return {
+    left: ((Math.min(...columns) + 0.5 + inset) / count) * 100,
+    width: ((span - 2 * inset) / count) * 100,
+    span,
+  };
+}
 
-export function LinkPicture({ scene: { nodes, leader } }: { scene: ClusterScene }): JSX.Element {
-  const height = RISE * (nodes.length - 1) + MARGIN;
+export function LinkPicture(props: { scene: ClusterScene; children?: ComponentChildren }): JSX.Element {
+  const { nodes, leader } = props.scene;
   const links = nodes.flatMap((a, from) =>
     nodes.slice(from + 1).map((b, between) => {
-      // Short links begin nearer to the edges of their nodes, so that they lie inside the long ones.
-      const inset = 0.3 / (between + 1) ** 2;
+      const { left, width, span } = linkArcOf([from, from + 1 + between], nodes.length);
       const state = linkStateOf(a, b);
       return {
         name: `${a.name} to ${b.name}`,
         state,
         tone: linkToneOf(state, [a.name, b.name].includes(leader?.name ?? '')),
-        style: {
-          left: `${((from + 0.5 + inset) / nodes.length) * 100}%`,
-          width: `${((between + 1 - 2 * inset) / nodes.length) * 100}%`,
-          height: `${RISE * (between + 1)}px`,
-        },
+        style: { left: `${left}%`, width: `${width}%`, height: `calc(${span} * var(--rise))` },
       };
     }),
   );
   return (
     <div
       class={`live-links ${termClassOf(leader?.term ?? 0)}`}
-      style={{ height: `${height}px` }}
       role="img"
       aria-label={`Links: ${links.map(({ name, state }) => `${name} ${state}`).join(', ')}`}
     >
@@ -40,6 +46,7 @@ export function LinkPicture({ scene: { nodes, leader } }: { scene: ClusterScene 
           {state !== 'up' && <span>{state === 'cut' || state === 'down' ? `✕ ${state}` : state}</span>}
         </div>
       ))}
+      {props.children}
     </div>
   );
 }
@@ -70,8 +77,12 @@ function NodeCard({ node, scene }: { node: SceneNode; scene: ClusterScene }): JS
     >
       <header>
         <h2>{name}</h2>
-        <b>{known ? roleOf(known) : isDown ? 'Down' : 'Unreachable'}</b>
-        {known && <span class="live-term">term {known.term}</span>}
+        <b>{known ? <RaftWord name={roleOf(known)} /> : isDown ? 'Down' : 'Unreachable'}</b>
+        {known && (
+          <span class="live-term">
+            <RaftWord name="Term">term {known.term}</RaftWord>
+          </span>
+        )}
       </header>
       <p>
         {known ? standingOf(known, votersFor(node, scene)) : `${silent}${report ? '; its log is as last seen' : ''}`}
@@ -85,8 +96,13 @@ function NodeCard({ node, scene }: { node: SceneNode; scene: ClusterScene }): JS
   );
 }
 
-const ROLES = { leader: 'Leader', follower: 'Follower', candidate: 'Candidate', preCandidate: 'Pre-candidate' };
-const roleOf = ({ name, role, voters }: NodeReport): string =>
+const ROLES = {
+  leader: 'Leader',
+  follower: 'Follower',
+  candidate: 'Candidate',
+  preCandidate: 'Pre-candidate',
+} as const;
+const roleOf = ({ name, role, voters }: NodeReport): RaftWordName =>
   role === 'follower' && !voters.includes(name) ? 'Learner' : ROLES[role];
 
 function standingOf({ name, role, leader, votedFor, voters }: NodeReport, votes: readonly string[]): string {

@@ -34,6 +34,10 @@ export function AboutDialog({ version, close }: { version: string | undefined; c
         traffic reaches a Pod.
       </p>
       <p>
+        <b>Drawn:</b> the Raft messages that these nodes send, and their own election timers. Pings, forwarded writes
+        and snapshots use the same links, and are not drawn.
+      </p>
+      <p>
         <b>Checked after every event:</b> a term has at most one leader, a leader has all committed entries, no two
         nodes commit different entries at one index, and all stores are equal at equal indexes.
       </p>

@@ -8,6 +8,7 @@ import '../styles/parts.css';
 import '../styles/views.css';
 import '../styles/live.css';
 import '../styles/playground.css';
+import '../styles/traffic.css';
 import { render, type JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { writableNodeOf } from '#src/dashboard/live/summary.ts';
@@ -17,6 +18,8 @@ import { KontikiLogo } from '../logo.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { useObservableValue } from '../parts/store.ts';
 import { AboutDialog, ManifestDialog, ShareDialog } from './dialogs.tsx';
+import { ElectionTimers } from './election-timers.tsx';
+import { MessageList, MessagesOnLinks } from './messages.tsx';
 import { RunSettings, ScenarioGuide } from './setup.tsx';
 import { commandPlayer, playerFrame, playgroundFailure, startSimulator, updateAddress } from './simulator.ts';
 import { formatRunTime, TimeControls } from './time-controls.tsx';
@@ -27,7 +30,7 @@ function Playground(): JSX.Element {
   const [dialog, setDialog] = useState<'about' | 'manifest' | 'share'>();
   if (frame === undefined)
     return failure ? <NoticeBox>{failure}</NoticeBox> : <p class="opening">Starting the nodes …</p>;
-  const { scene, script } = frame;
+  const { scene, script, traffic } = frame;
   const close = () => setDialog(undefined);
   const share = (): void => {
     updateAddress();
@@ -58,7 +61,16 @@ function Playground(): JSX.Element {
       <main>
         <ScenarioGuide frame={frame} />
         <Notices frame={frame} failure={failure} />
-        <LiveScene scene={scene} formatTime={formatTime} act={(action) => commandPlayer({ type: 'act', action })}>
+        <LiveScene
+          scene={scene}
+          formatTime={formatTime}
+          extras={{
+            onLinks: traffic && <MessagesOnLinks scene={scene} traffic={traffic} />,
+            belowNodes: <ElectionTimers scene={scene} traffic={traffic} />,
+            aboveTimeline: <MessageList frame={frame} />,
+          }}
+          act={(action) => commandPlayer({ type: 'act', action })}
+        >
           <button type="button" onClick={() => setDialog('manifest')}>
             Paste a manifest
           </button>

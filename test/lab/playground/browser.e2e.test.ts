@@ -108,6 +108,53 @@ needs('chromium', CHROMIUM !== undefined)(
   },
 );
 
+const isWithinWindow = (page: Page): Promise<boolean> =>
+  page.evaluate('document.documentElement.scrollHeight <= innerHeight');
+
+needs('chromium', CHROMIUM !== undefined)(
+  'the playground draws messages and timers in a window of 1400 by 900, and a drop and a timeout are replayed',
+  async (t) => {
+    t.timeout(600_000);
+    const lab = await playgroundLab();
+    t.teardown(() => lab.close());
+    const viewport = { width: 1400, height: 900 };
+    const page = await lab.open('nodes=5&at=100', { viewport });
+    await page.getByRole('meter', { name: 'Election timer of n5' }).waitFor();
+    await pressWithKeyboard(buttonNamed(page, 'Time out n3'));
+    await seeInTimeline(page, 'n3 no longer hears n1');
+    await page.getByText('n3 cannot win while a majority still hears n1').waitFor();
+    await pressWithKeyboard(buttonNamed(page, 'Drop pre-vote? from n3 to n4'));
+    await seeInTimeline(page, /You drop “Would you vote for me in term \d+\?” from n3 to n4/);
+    await pressWithKeyboard(buttonNamed(page, 'Pre-candidate'));
+    t.regex(await page.getByRole('dialog', { name: 'Pre-candidate' }).innerText(), /whose election timer has run out/);
+    await page.keyboard.press('Escape');
+    await page.locator('.message[title^="n3 to n2"]').last().dispatchEvent('pointerdown', { button: 0 });
+    await buttonNamed(page, 'Dropped pre-vote? from n3 to n2').waitFor();
+    t.true(await isWithinWindow(page));
+    await requireFair(t, page, 'messages in flight');
+    const moment = await page.getByRole('timer').innerText();
+    await pressWithKeyboard(buttonNamed(page, 'Next message'));
+    await page.getByRole('timer').filter({ hasNotText: moment }).waitFor();
+    t.regex((await saveAndReplay(lab, page)).stdout, /in the state \w{8}, as saved/);
+
+    await page.setViewportSize(viewport);
+    await buttonNamed(page, 'Cut off the leader').click();
+    await buttonNamed(page, 'Play').click();
+    await page
+      .getByText(/held at the cut: .*heartbeat/)
+      .first()
+      .waitFor();
+    await page.getByLabel('Speed').selectOption('5');
+    await page.getByText('conflicts with the majority', { exact: true }).first().waitFor();
+    t.is(await page.locator('.message, [role=meter]').count(), 0, 'at full speed');
+    await seeInTimeline(page, /Pod .* is ready on/);
+    await buttonNamed(page, 'Slow motion').click();
+    await page.getByRole('meter').first().waitFor();
+    t.true(await isWithinWindow(page), 'with entries after the conflict');
+    t.deepEqual(lab.errors, []);
+  },
+);
+
 /** Removes what Firefox ESR 140 lacks, in the page and in its worker, whose source is a Blob. */
 const AS_FIREFOX_ESR = `{
   const remove = 'for (const { prototype } of [Map, WeakMap]) { delete prototype.getOrInsert; delete prototype.getOrInsertComputed; }';
