@@ -57,7 +57,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
         speed: 'slowMotion',
         until: ({ nodes }) => nodes.some(({ report }) => report?.role === 'candidate'),
         explanation:
-          'The links to n1 are down. The first follower to give up on it has asked, as a pre-candidate, whether it could win. Now it is a candidate: it has begun a new term and voted for itself.',
+          'The heartbeats of n1 have stopped. The first follower whose election timer ran out has asked, as a pre-candidate, whether it could win. Now it is a candidate: it has begun a new term and voted for itself.',
       },
       {
         button: 'Count the votes',
@@ -122,7 +122,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
         speed: 'slowMotion',
         until: (_, traffic) => countFlying(traffic, 'vote?') === 0 && areAllFlying(traffic, 'no'),
         explanation:
-          'The vote is split: each refuses the other, so this term gets no leader. Both have drawn a new random length for their timers.',
+          'The vote is split: each refuses the other, so this term gets no leader. n1 has heard nothing of it, and still believes that it leads. The timers run again, with new random lengths.',
       },
       {
         button: 'Wait for a timer',

@@ -20,6 +20,8 @@ const SHOP = readFileSync(new URL('shop.yaml', import.meta.url), 'utf8');
 const CUT_OFF = { type: 'fault', kind: 'isolate', node: 'n1', forMs: 100_000, withWrite: true } as const;
 /** Twenty seconds of a viewer's time. */
 const FRAMES_MAX = 200;
+/** An election in slow motion takes about twenty seconds, and the vote may split again. */
+const SLOW_FRAMES_MAX = 600;
 
 async function replay(script: Partial<PlaygroundScript> = {}): Promise<PlaygroundRun> {
   const run = await PlaygroundRun.start({ ...EMPTY_SCRIPT, ...script }, HOST);
@@ -27,9 +29,9 @@ async function replay(script: Partial<PlaygroundScript> = {}): Promise<Playgroun
   return run;
 }
 
-async function obey(player: PlaygroundPlayer, command: PlayerCommand): Promise<PlayerFrame> {
+async function obey(player: PlaygroundPlayer, command: PlayerCommand, framesMax = FRAMES_MAX): Promise<PlayerFrame> {
   await player.obey(command);
-  for (let frames = 0; frames < FRAMES_MAX && (await player.frame()).mode !== 'paused'; frames += 1)
+  for (let frames = 0; frames < framesMax && (await player.frame()).mode !== 'paused'; frames += 1)
     await player.pass(100);
   return await player.frame();
 }
@@ -50,9 +52,9 @@ for (const [scenario, { steps, hasBug = false }] of Object.entries(SCENARIOS))
       async (t) => {
         const player = new PlaygroundPlayer(HOST);
         let frame = await obey(player, { type: 'load', scenario, script: { ...EMPTY_SCRIPT, seed, hasBug } });
-        for (const [at, { button }] of steps.entries()) {
+        for (const [at, { button, speed }] of steps.entries()) {
           t.is(frame.violation, undefined);
-          frame = await obey(player, { type: 'next' });
+          frame = await obey(player, { type: 'next' }, speed === 'slowMotion' ? SLOW_FRAMES_MAX : FRAMES_MAX);
           t.is(frame.guide?.stepsDone, at + 1, button);
         }
         t.regex(frame.scene.timeline.map(({ text }) => text).join(), TOLD[scenario]!);
