@@ -12,6 +12,12 @@ import type { SimWorld } from './clock.ts';
  */
 const TURN_REQUESTS_MS = 50;
 
+/**
+ * A request that costs this much is worked on in slices, as all long work of a node is, so messages pass it. Such requests
+ * wait for each other as at a single server of queueing theory.
+ */
+const LONG_REQUEST_MS = 5;
+
 export class ProcessWork {
   /** The requests that wait for their work or get it, in all processes. */
   queuedRequests = 0;
@@ -119,6 +125,7 @@ class ProcessQueue {
   /** The requests that earlier turns have left, oldest first. */
   readonly #backlog: WorkItem[] = [];
   requests = 0;
+  #longRequests = 0;
   #isInTurn = false;
   busyMs = 0;
   /** The store's revision up to which writes are charged, and the number of later ones that were charged as requests. */
@@ -151,8 +158,20 @@ class ProcessQueue {
 
   /** A request also waits for what is left of the slices. */
   takeRequest(costMs: number, deliver: () => void): void {
+    // A short request must not make the messages wait for the long ones before it.
+    if (costMs >= LONG_REQUEST_MS || this.#longRequests > 0) return this.#takeInSlices(costMs, deliver);
     this.#freeMs = Math.max(this.#freeMs, this.#slicesEndMs);
     this.take(costMs, deliver, true);
+  }
+
+  #takeInSlices(costMs: number, deliver: () => void): void {
+    const isLong = Number(costMs >= LONG_REQUEST_MS);
+    this.spendInSlices(costMs);
+    this.#longRequests += isLong;
+    this.#world.after(this.#slicesEndMs - this.#world.nowMs(), () => {
+      this.#longRequests -= isLong;
+      deliver();
+    });
   }
 
   take(costMs: number, deliver: () => void, isRequest = false): void {

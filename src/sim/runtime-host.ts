@@ -55,6 +55,8 @@ export interface SimRuntimeHost {
   imageUser?: string;
   /** Milliseconds that each kind of work takes. */
   latency: { pull: number; sandbox: number; create: number; start: number; probe: number };
+  /** If set, a pull also waits for this. */
+  download?: (image: string) => Promise<void>;
   /** While true, the engine is down and rejects every call with RUNTIME_UNAVAILABLE. Containers keep running. */
   down: boolean;
   /** While set, the engine runs and refuses every call with this code. */

@@ -314,6 +314,7 @@ function imageCalls({
       const { pull } = host.programs.get(image) ?? {};
       if (policy === 'Never' && pull === 'absent')
         throw new Fault('RUNTIME_IMAGE_NEVER_PULL', `the image ${image} is not here`, 'never');
+      if (policy !== 'Never' && host.download !== undefined) await host.download(image);
       if (policy !== 'Never') await take(host.latency.pull);
       if (pull === 'private') throw new Fault('RUNTIME_IMAGE_PRIVATE', `this Pod may not use ${image}`, 'later');
       if (pull === 'fails') throw new Fault('RUNTIME_IMAGE_PULL', `no such image: ${image}`, 'later');

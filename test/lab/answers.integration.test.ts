@@ -154,7 +154,7 @@ test("an experiment's verdict reports missed faults and unanswered writes, which
   for (const { values } of results.outcomes) Object.assign(values, { writes: 10, unknownWrites: 1, missedFaults: 2 });
   const lines = verdictLinesOf(results).join('\n');
   t.regex(lines, /faults that found no victim, since nobody led: 24/);
-  t.regex(lines, /writes without an answer, which are not in writeMs: 12/);
+  t.regex(lines, /writes that were refused or had no answer, which are not in writeMs: 12/);
 });
 
 test('the lab reports faults without effect, measures without values, unpaired seeds and an experiment without runs', (t) => {

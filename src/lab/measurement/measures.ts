@@ -391,6 +391,8 @@ const FACTOR_LABELS: Readonly<Record<string, string>> = {
   'network.delay': 'One-way network delay (ms)',
   'network.betweenPlaces': 'One-way delay between places (ms)',
   cacheLagMs: 'Lag of the caches (ms)',
+  controllerQps: 'Rate limit of controllers (1/s)',
+  imageMegabytes: 'Size of an image (MB)',
   actorLeaseMs: 'Duration of the lease of the actors (ms)',
   'work.message': 'Work for a message (ms)',
   'work.kilobyte': 'Work for 1,000 bytes (ms)',

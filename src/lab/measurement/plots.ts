@@ -77,7 +77,7 @@ export function plotLines(
     ),
     ...axisTicks(bottom, top, false).flatMap((value): DrawingShape[] => [
       { type: 'line', from: [LEFT, placeY(value)], to: [WIDTH - RIGHT, placeY(value)], ink: 'grid' },
-      { type: 'text', at: [LEFT - 6, placeY(value) + 4], text: formatMeasurement(value), anchor: 'end' },
+      { type: 'text', at: [LEFT - 6, placeY(value) + 4], text: formatTick(value), anchor: 'end' },
     ]),
     ...series.flatMap(({ name, points, bars = [] }, i): DrawingShape[] => [
       {
@@ -118,6 +118,10 @@ export function isSpacedLogarithmically(values: readonly number[]): boolean {
     least(places.slice(1).map((place, at) => place - places[at]!)) / (places.at(-1)! - places[0]!);
   return sorted[0]! > 0 && smallestShare(Array.from(sorted, Math.log10)) > smallestShare([...sorted]);
 }
+
+/** Seven digits would reach the title of the axis. */
+const formatTick = (value: number): string =>
+  value >= 1e6 ? `${Number((value / 1e6).toPrecision(3))} M` : formatMeasurement(value);
 
 /** Draws a vertical grid line, with its label, at a value of the horizontal axis. */
 const upright = (x: number, text: string, bottom = HEIGHT - BOTTOM): DrawingShape[] => [

@@ -106,7 +106,7 @@ function readDemand(fields: DemandFields, reading: Reading): ClientDemand {
   const patience = readPatience(fields, effects);
   const demand = {
     ...rates,
-    keys: fields.keys.number(10, { min: 1, max: 10_000, whole: true }),
+    keys: fields.keys.number(10, { min: 1, max: 1_000_000, whole: true }),
     ...(fields.skew.isGiven && { skew: fields.skew.number(0, { min: 0, max: 10 }) }),
     ...(writers + readers > 0 && { clients: { writers, readers, thinkMs } }),
     ...(fields.via.isGiven && { via: fields.via.choice([...names, 'all'], 'n1') }),

@@ -185,8 +185,8 @@ function notesOn(results: ExperimentResults, name: string): string[] {
     ignored.length > 0 && `its core does not read ${ignored.join(', ')}`,
     unfollowed > 0 && `new Pods and rollouts without a waterfall, which are in no mean: ${unfollowed}`,
     isUnanswered && 'no write was acknowledged in any run',
-    silent > 0 && `writes without an answer, which are not in writeMs: ${silent}`,
-    unread > 0 && `reads without an answer, which are not in readMs: ${unread}`,
+    silent > 0 && `writes that were refused or had no answer, which are not in writeMs: ${silent}`,
+    unread > 0 && `reads that were refused or had no answer, which are not in readMs: ${unread}`,
   ].filter((note) => note !== false);
 }
 

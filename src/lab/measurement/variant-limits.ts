@@ -35,6 +35,11 @@ const SETTING_NEEDS: readonly {
   isMet: (variant: LabVariant, world: ExperimentWorld) => boolean;
 }[] = [
   {
+    names: ['imageMegabytes'],
+    needs: "a 'bandwidth' in 'network', and a 'story' with a new image",
+    isMet: (_, { network, story }) => network.bandwidth !== undefined && story !== undefined,
+  },
+  {
     names: ['cpuWeight', 'memoryWeight', 'gpuWeight'],
     needs: "'schedulerName: bin-packing-scheduler', and no 'policy'",
     isMet: ({ settings, policy }) => policy === undefined && settings['schedulerName'] === 'bin-packing-scheduler',

@@ -243,6 +243,8 @@ export const LAB_SETTINGS = {
   actorsOn: { choices: ['leader', 'follower', 'n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7', 'n8', 'n9'], tier: 'nodes' },
   actorLeaseMs: { min: 500, max: 600_000, tier: 'nodes' },
   cacheLagMs: { min: 0, max: 60_000, tier: 'nodes' },
+  controllerQps: { min: 1, max: 100_000, tier: 'nodes' },
+  imageMegabytes: { min: 0, max: 100_000, tier: 'nodes' },
   clusterGraceMs: { min: 500, max: 3_600_000, tier: 'federation' },
   replicaDivisionPreference: { choices: ['Weighted', 'Aggregated'], tier: 'federation' },
 } as const;

@@ -35,6 +35,7 @@ import { type NodeWorkload, runInBackground, startStoryWorkload } from './nodes/
 import type { RunObserver } from './observed-group.ts';
 import { watchFields } from './nodes/field-watch.ts';
 import { membersNearestTo } from '#src/lab/measurement/nearness.ts';
+import { listFieldValues } from '#src/sim/story/field-values.ts';
 import { storyOfPods } from '#src/lab/story/pods-story.ts';
 import type { StoryJudgement } from '#src/lab/story/running-checks.ts';
 
@@ -78,6 +79,9 @@ export async function runFullNodeExperiment(
       const phaseMs = createPrng(run.seed, 'story').below(1000);
       await sim.until(() => false, 1000 - ((sim.world.nowMs() + phaseMs) % 1000));
     }
+    const { imageMegabytes } = run.variant.settings;
+    if (imageMegabytes !== undefined)
+      cluster.chargeImages(Number(imageMegabytes), listFieldValues(plan.setup, 'image'));
     hasBegun = true;
     if (story.failure !== undefined) return;
     measured = await measure(cluster, run, { api, workload, observer });

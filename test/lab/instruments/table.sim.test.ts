@@ -82,7 +82,7 @@ for (const [option, value] of Object.entries({ for: '300ms', by: '30ms', loss: 0
 
 test('the table has a row for every field, fault and setting', (t) => {
   const parted = ['network', 'disk', 'work', 'load', 'pods', 'workload'];
-  // These hold other rows, or have theirs in FRAMES. Data files have tests of their own.
+  // These hold other rows, or have theirs in FRAMES. Data files and images have tests of their own.
   const frames = ['tier', 'faults', 'settings', 'safety', 'seeds', 'expect', 'variants'];
   // test/lab/measured-story.sim.test.ts plays the checks of a story.
   frames.push(...STORY_CHECK_FIELDS);
@@ -108,7 +108,7 @@ test('the table has a row for every field, fault and setting', (t) => {
   ];
   t.deepEqual(
     names.filter((name) => !ROWS.some((row) => row.name === name) && !(name in FRAMES)),
-    ['workload.pods', 'workload.nodes', 'network.delay.file'],
+    ['workload.pods', 'workload.nodes', 'imageMegabytes', 'network.delay.file'],
   );
 });
 

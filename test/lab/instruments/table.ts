@@ -247,6 +247,7 @@ export const ROWS: Row[] = [
     faults: [{ at: '0s', kill: 'n2', for: '100ms' }],
   }),
   setting('cacheLagMs', 100, WHOLE, ROLLOUT),
+  setting('controllerQps', 1, WHOLE, ROLLOUT),
   setting('clusterGraceMs', 5000, ['federation'], SITE_LOSS),
   setting('replicaDivisionPreference', 'Aggregated', ['federation']),
   setting('schedulerName', 'bin-packing-scheduler', ['scheduler']),

@@ -139,3 +139,52 @@ test('a bandwidth that could mean bits or bytes, or names no machine, is refused
     message: /n7: is no machine or place; there are n1/,
   });
 });
+
+test.serial('long requests wait as in an M/D/1 queue, also where they are replicated', async (t) => {
+  const mean = await askTrial(
+    t,
+    `leader: n1\nwork: { request: 10ms }\nload: { via: n1 }\nvary: { load.writesPerSecond: [0.5, 45, 72] }\nduration: 60s\nseeds: 2\nmeasures: [writeMs]`,
+  );
+  // With its messages, a write takes the member about 10.4 ms.
+  const [alone = 0, ...loaded] = mean('writeMs');
+  assertNear(
+    t,
+    loaded.map((ms) => ms - alone),
+    [4.6, 16],
+    0.25,
+  );
+});
+
+test.serial("Kubernetes' rate limit lets a ReplicaSet create 30 Pods at once, and then 20 a second", async (t) => {
+  const [run] = await playTrial(
+    'tier: nodes\nmembers: 1\nsettings: { controllerQps: 20 }\npods: { replicas: 1, cpu: 10, starts: 1, burst: 100 }\nduration: 1s',
+  );
+  assertNear(t, run!.samples['burstMs']!, [3500], 0.1);
+});
+
+test.serial("a new image comes once to each node, over its place's line", async (t) => {
+  const [run] = await playTrial(`tier: nodes
+members: 1
+agents: 2
+settings: { imageMegabytes: 10 }
+places: { cloud: n1 clients, edge: a1 a2 }
+network: { links: [{ between: [cloud, edge], delay: 1ms, bandwidth: 20Mbit }] }
+duration: 1s
+setup:
+  - apiVersion: apps/v1
+    kind: Deployment
+    metadata: { name: web }
+    spec:
+      replicas: 4
+      selector: { matchLabels: { app: web } }
+      template: { metadata: { labels: { app: web } }, spec: { containers: [{ name: web, image: 'web:1' }] } }
+story: [{ image: Deployment/web, to: 'web:2' }]`);
+  assertNear(t, run!.samples['stepMs']!, [8000], 0.1);
+});
+
+test.serial("with Kubernetes' own podEvictionMs, the Pods of a lost node wait for it", async (t) => {
+  const [run] = await playTrial(
+    'tier: nodes\nagents: 2\nsettings: { podEvictionMs: 300000 }\nfaults: [{ at: 0s, power: a1 }]\nduration: 1s',
+  );
+  assertNear(t, run!.samples['replacedMs']!, [340_000], 0.05);
+});

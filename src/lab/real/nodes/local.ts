@@ -88,6 +88,8 @@ function simulatorOnlyFieldOf(
     'work.queue': work?.queueMax !== undefined,
     actorsOn: actorsOn !== 'leader',
     cacheLagMs: cacheLagMs !== 0,
+    controllerQps: 'controllerQps' in settings,
+    imageMegabytes: 'imageMegabytes' in settings,
   };
   return Object.entries(isGiven).find(([, is]) => is)?.[0];
 }
@@ -198,6 +200,7 @@ function configOf({ tier, story }: ExperimentWorld, { settings }: LabVariant): o
   return tier === 'nodes'
     ? {
         ...(story && { runtime: undefined }),
+        ...('podEvictionMs' in settings && { movePodsEarly: false }),
         times: { leaseRenewMs, nodeGraceMs, podEvictionMs, ...nodeTimesOfVariant(settings) },
       }
     : {};

@@ -16,6 +16,7 @@ import {
   createControllerManager,
 } from '#src/node/leader/controller-manager.ts';
 import { ActorLease } from './actor-lease.ts';
+import { withLimitedWrites } from './limited-writes.ts';
 import { membersNearestTo } from '#src/lab/measurement/nearness.ts';
 
 /** The duration of the Lease of Kubernetes' controller manager and scheduler. */
@@ -37,7 +38,7 @@ export function createExperimentActors(
   options: ExperimentActorsOptions,
 ): ControllerManager {
   const { variant, self, replica } = options;
-  const { actorsOn = 'leader', actorLeaseMs = LEASE_MS, cacheLagMs = 0 } = variant.settings;
+  const { actorsOn = 'leader', actorLeaseMs = LEASE_MS, cacheLagMs = 0, controllerQps } = variant.settings;
   const { clock, random, log } = setup;
   // The actors get a cache of their own, since the node's cache also serves the kubelet and the proxy.
   const lateCache = (): ControllerManagerSetup['cache'] =>
@@ -50,6 +51,12 @@ export function createExperimentActors(
   const manager = createControllerManager({
     ...setup,
     ...(cacheLagMs !== 0 && { cache: lateCache() }),
+    ...(controllerQps !== undefined && {
+      clientOf: (user, ...groups) =>
+        user === 'system:kube-controller-manager'
+          ? withLimitedWrites(setup.clientOf(user, ...groups), clock, Number(controllerQps))
+          : setup.clientOf(user, ...groups),
+    }),
     safeguards: hostSafeguardsWithout((variant.without ?? []) as HostSafeguardName[]),
   });
   const start = (term: number): void => {

@@ -5,7 +5,12 @@ import { assert } from '#src/base/fault.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { checkedRules } from '#src/consensus/raft/rule-answers.ts';
 import type { Replica, ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
-import { type ExperimentRun, nodeTimesOfVariant, replicaSettingsOfVariant } from '#src/lab/measurement/experiment.ts';
+import {
+  CLIENTS,
+  type ExperimentRun,
+  nodeTimesOfVariant,
+  replicaSettingsOfVariant,
+} from '#src/lab/measurement/experiment.ts';
 import { firstLeaderOf, keepsSlowLeader, votersMaxOf } from '#src/lab/simulated/fixed-conditions.ts';
 import { ExperimentLinks } from '#src/lab/measurement/links.ts';
 import type { NodeOptions } from '#src/node/options.ts';
@@ -118,6 +123,8 @@ export class ExperimentCluster {
       const zone = world.zones?.[name];
       if (zone !== undefined && zones.has(zone)) config.labels = { ...config.labels, [ZONE_LABEL]: zone };
       config.times = { ...config.times, ...nodeTimesOfVariant(variant.settings) };
+      // Otherwise Kubernetes' own 300 s would be the one value of a series at which Pods do not wait.
+      if ('podEvictionMs' in variant.settings) config.movePodsEarly = false;
       if (variant.policy !== undefined) config.scheduler = { policy: POLICY_FILE };
     }
     const names = new Set(nodes.map(({ name }) => name));
@@ -205,6 +212,20 @@ export class ExperimentCluster {
       this.moduleFaults.add(
         'whole nodes need a core whose members all name one leader, which runs the controllers; this one did not',
       );
+  }
+
+  /** From now on, each node fetches each image once, from a registry that stands with the clients. */
+  chargeImages(megabytes: number, present: readonly unknown[]): void {
+    for (const { name, engine } of [...this.sim.nodes, ...this.sim.agents]) {
+      const pulls = new Map(present.map((image) => [image, Promise.resolve()]));
+      const pull = (): Promise<void> =>
+        new Promise((done) => {
+          const flow = this.bandwidths?.openLink(CLIENTS, name);
+          if (flow === undefined) done();
+          else flow.send(megabytes * 1e6, done);
+        });
+      engine.download = (image) => pulls.getOrInsertComputed(image, pull);
+    }
   }
 
   /** Switches it off for good: the end of a fault does not start it again. */
