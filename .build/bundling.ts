@@ -1,4 +1,4 @@
-/** Bundles the modules of the program into a few files, which load faster (src/cli/bundles.ts). */
+/** Bundles the modules of the program into a few files, which load faster (src/local/bundles.ts). */
 import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -9,7 +9,7 @@ import {
   SINGLE_FILE_BUNDLES,
   type SingleFileBundle,
   TEST_CLUSTER_BUNDLE,
-} from '../src/cli/bundles.ts';
+} from '../src/local/bundles.ts';
 import { COMMANDS } from '../src/cli/command-table.ts';
 import { noticesOfBundles, writeNotices } from './notices.ts';
 

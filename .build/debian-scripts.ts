@@ -2,7 +2,7 @@
  * The dpkg maintainer scripts, modelled on debhelper's. The node is stopped before its program is removed, and
  * restarted after an upgrade. The first installation starts nothing, since the node has no settings yet.
  */
-import { DEBIAN_PROGRAM_DIRECTORY, INSTALLED_SETTINGS_PATH } from '../src/cli/machine/unit.ts';
+import { DEBIAN_PROGRAM_DIRECTORY, INSTALLED_SETTINGS_PATH } from '../src/local/unit.ts';
 
 /** dpkg sets DPKG_ROOT when it works on another system than the running one. */
 const script = (always: string, withSystemd: string): string => `#!/bin/sh

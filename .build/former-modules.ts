@@ -151,16 +151,39 @@ const CHANGED_FOLDERS: readonly (readonly [former: string, present: string, name
   ],
 ];
 
-const movedModules = readdirSync(new URL('../src', import.meta.url), { recursive: true, encoding: 'utf8' })
-  .filter((name) => name.endsWith('.ts'))
-  .flatMap((name): [string, string[]][] => {
-    const path = `src/${name}`;
-    const move = MOVES.find(([present]) => path.startsWith(present));
-    return move === undefined ? [] : [[path.replace(...move), [path]]];
-  });
+/** What has moved since 0.9.0: the present path, and what replaces the match. The tables above name 0.9.0's paths. */
+const MOVES_SINCE_0_9: readonly (readonly [present: RegExp, former: string])[] = [
+  [/^src\/local\/(?=(self|bundles)\.)/, 'src/cli/'],
+  [/^src\/local\/(?=(admin|kubectl|layout|preflight|processes|view)\.)/, 'src/cli/local/'],
+  [/^src\/local\/(?=(default-data|unit|installed-units)\.)/, 'src/cli/machine/'],
+  [/^src\/local\/(?=.*\.(cjs|d\.cts)$)/, 'src/cli/run/'],
+];
 
-/** The former path passes on the exports of these modules, which have what is left of its code. */
-export const RENAMED_MODULES: Readonly<Record<string, readonly string[]>> = {
+function pathInRelease09(path: string): string {
+  const move = MOVES_SINCE_0_9.find(([present]) => present.test(path));
+  return move === undefined ? path : path.replace(...move);
+}
+
+/** The present path of each file of src, by its path in 0.9.0. */
+const presentPaths = new Map(
+  readdirSync(new URL('../src', import.meta.url), { recursive: true, encoding: 'utf8' })
+    .filter((name) => /\.(ts|cjs|cts)$/.test(name))
+    .map((name) => [pathInRelease09(`src/${name}`), `src/${name}`]),
+);
+
+const movedModules = [...presentPaths].flatMap(([path, present]): [string, string[]][] => {
+  if (!path.endsWith('.ts')) return [];
+  const move = MOVES.find(([prefix]) => path.startsWith(prefix));
+  const formerPaths = [...(path === present ? [] : [path]), ...(move === undefined ? [] : [path.replace(...move)])];
+  return formerPaths.map((former) => [former, [path]]);
+});
+
+/** CommonJS modules and their types. The former path gets a copy. */
+export const COPIED_FILES: Readonly<Record<string, string>> = Object.fromEntries(
+  [...presentPaths].filter(([path, present]) => path !== present && !path.endsWith('.ts')),
+);
+
+const renamedModules: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(movedModules),
   ...Object.fromEntries(
     CHANGED_FOLDERS.flatMap(([former, present, names]) =>
@@ -194,6 +217,14 @@ export const RENAMED_MODULES: Readonly<Record<string, readonly string[]>> = {
   'src/volumes/process/regions.ts': ['src/volumes/process/file-io.ts'],
   'src/volumes/replication/marks-and-resync.ts': ['src/volumes/replication/marks.ts'],
 };
+
+/** The former path passes on the exports of these modules, which have what is left of its code. */
+export const RENAMED_MODULES: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
+  Object.entries(renamedModules).map(([former, modules]) => [
+    former,
+    modules.map((path) => presentPaths.get(path) ?? path),
+  ]),
+);
 
 /** A new module has taken the former path. In the package it also passes on the exports of these. */
 export const REUSED_PATHS: Readonly<Record<string, readonly string[]>> = {

@@ -1,5 +1,5 @@
 /**
- * Builds the bundles that src/cli/bundles.ts loads, unless they exist already. Without esbuild the program runs from its
+ * Builds the bundles that src/local/bundles.ts loads, unless they exist already. Without esbuild the program runs from its
  * sources.
  */
 import { execFileSync } from 'node:child_process';
@@ -13,7 +13,7 @@ import {
   FULL_BUNDLE_FILE,
   hashProgramSources,
   PROGRAM_ROOT,
-} from '../src/cli/bundles.ts';
+} from '../src/local/bundles.ts';
 import { showingProgress } from '../src/cli/still-working.ts';
 
 /** The number of source versions whose bundles (15 MB each) are retained. */
@@ -58,7 +58,7 @@ async function keepManifests(): Promise<void> {
  */
 async function compileAhead(file: string): Promise<void> {
   const { COMPILE_AHEAD_FLAGS } = await import('./compile-ahead.ts');
-  const { SERVER_V8_FLAGS } = await import('../src/cli/local/processes.ts');
+  const { SERVER_V8_FLAGS } = await import('../src/local/processes.ts');
   const command = [
     ...SERVER_V8_FLAGS,
     ...COMPILE_AHEAD_FLAGS,

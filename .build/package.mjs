@@ -23,12 +23,12 @@ import {
   PROGRAM_ROOT,
   RELEASE_BUNDLE_FOLDER,
   TEST_CLUSTER_BUNDLE,
-} from '../src/cli/bundles.ts';
+} from '../src/local/bundles.ts';
 import { findProgramCommit } from '../src/host/commit.ts';
 import { manifestToJsonLines } from '../src/host/manifests.ts';
 import { bundleQuickCommands } from './bundling.ts';
 import { noticesOfDefinitions } from './definition-notices.ts';
-import { MODULES_MOVED_TO_TESTS, RENAMED_MODULES, REUSED_PATHS } from './former-modules.ts';
+import { COPIED_FILES, MODULES_MOVED_TO_TESTS, RENAMED_MODULES, REUSED_PATHS } from './former-modules.ts';
 import { noticeOfPackage, NOTICES_FILE, readNotices, writeNotices } from './notices.ts';
 
 const TARGET = 'dist';
@@ -70,6 +70,7 @@ for (const folder of ['src', 'actors', 'cluster-config']) {
 }
 const exportsOf = (modules) => modules.map((module) => `export * from '#${module}';\n`).join('');
 for (const [former, modules] of Object.entries(RENAMED_MODULES)) writeModule(former, exportsOf(modules));
+for (const [former, file] of Object.entries(COPIED_FILES)) cpSync(file, join(TARGET, former));
 for (const [path, modules] of Object.entries(REUSED_PATHS))
   writeModule(path, readFileSync(path, 'utf8') + exportsOf(modules));
 for (const [former, module] of Object.entries(MODULES_MOVED_TO_TESTS))

@@ -1,5 +1,5 @@
 # Starts the unpacked program in "$home" in place of this shell. A node gets the settings that keep its memory small
-# (src/cli/local/processes.ts). A unit starts agents by 'server', too: their file of settings says what they are (src/cli/bundles.ts).
+# (src/local/processes.ts). A unit starts agents by 'server', too: their file of settings says what they are (src/local/bundles.ts).
 role="${1:-}"
 if [ "$role" = server ]; then
   before=

@@ -137,6 +137,8 @@ const MAY_IMPORT = {
     'pkg:yaml',
     'node:*',
   ],
+  // Clusters on this machine, seen from outside their processes. The commands and the laboratory both use it.
+  local: ['base', 'consensus', 'health', 'node', 'drivers', 'host', 'pkg:yaml', 'node:*'],
   sim: [
     'base',
     'api',
@@ -185,12 +187,12 @@ const MAY_IMPORT = {
   'lab/story': ['base', 'api', 'actors', 'sim', 'search', 'lab', 'kubelet/pod/status.ts', 'kubelet/pod/tracked.ts'],
   // The API server and the controllers, without nodes around them.
   'lab/controllers/simulated': ['base', 'api', 'consensus', 'client', 'actors', 'server', 'sim', 'search', 'lab'],
-  // Files, threads and real processes for the engines. It starts and asks clusters with the code of the commands.
+  // Files, threads and real processes for the engines.
   'lab/real': [
     ...['base', 'api', 'consensus', 'client', 'cluster', 'actors', 'kubelet', 'server', 'volumes', 'health', 'node'],
-    ...['drivers', 'host', 'sim', 'search', 'lab', 'pkg:*', 'node:*'],
+    ...['drivers', 'host', 'local', 'sim', 'search', 'lab', 'pkg:*', 'node:*'],
     'network/ingress/classes.ts',
-    ...['index.cjs', 'cli/local', 'cli/run', 'cli/commands/status.ts', 'cli/self.ts', 'cli/usage.ts'],
+    'index.cjs',
   ],
   // Whole simulated nodes behind the live view, in a browser or for a replay.
   'lab/playground': ['base', 'api', 'sim', 'lab', 'dashboard/live', 'node/version.ts'],
@@ -235,6 +237,7 @@ const PROGRAMS = [
   'volumes/shared/linux',
   'drivers',
   'host',
+  'local',
   'cli',
   'lab/real',
   'page',
@@ -350,7 +353,7 @@ const packageHome = {
 /** What it writes at once would be there half, or empty, after a power cut. */
 const wholeFiles = {
   create(context) {
-    if (!['cli', 'host', 'lab/real'].includes(placeOf(context.filename))) return {};
+    if (!['cli', 'host', 'local', 'lab/real'].includes(placeOf(context.filename))) return {};
     return {
       ImportDeclaration(node) {
         if (!['node:fs', 'node:fs/promises'].includes(node.source.value)) return;
@@ -451,11 +454,11 @@ const STAYS_INSIDE = [
   'drivers/http/unix-socket-forward.ts',
   'drivers/socket-handover.ts',
   'drivers/volume-process.ts',
-  'cli/local/preflight.ts',
+  'local/preflight.ts',
   'cli/container/tunnel.ts',
   'cli/container/privileged-port.ts',
   'lab/real/application/client-shell.ts',
-  'cli/run/inject-fault.cjs',
+  'local/inject-fault.cjs',
   'network/ingress/process/localhost-relay.ts',
   // Programs that run in Pods.
   'cli/check/probe.js',

@@ -3,8 +3,8 @@
  * runs in the user's Node, from version 18 on, and in test runners that cannot load ES modules.
  */
 const { join } = require('node:path');
-const { injectFault } = require('./cli/run/inject-fault.cjs');
-const { launchCluster } = require('./cli/run/launch.cjs');
+const { injectFault } = require('./local/inject-fault.cjs');
+const { launchCluster } = require('./local/launch.cjs');
 
 exports.startCluster = async function startCluster(options = {}) {
   const launched = await launchCluster(join(__dirname, 'kontiki.js'), options);

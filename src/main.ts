@@ -27,7 +27,7 @@ const {
   commandBundleFile,
   TEST_CLUSTER_BUNDLE,
   FULL_BUNDLE_FILE,
-} = await import('./cli/bundles.ts');
+} = await import('./local/bundles.ts');
 const { COMMANDS } = await import('./cli/command-table.ts');
 const args = preferAgentCommand(process.argv.slice(2));
 const { main, keepCode } = await loadProgram(args[0]);

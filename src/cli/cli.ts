@@ -3,7 +3,7 @@
  * Exit codes: 0 success, 1 the command failed, 2 the command line or a setting is invalid.
  * command-table.ts lists the commands. Each is in commands/; shared code for clusters on this machine is in local/; the
  * simulator and the laboratory are in sim/ and lab/.
- * Read next: usage.ts (flags), help.ts, local/layout.ts, src/host/host.ts (runs a node).
+ * Read next: usage.ts (flags), help.ts, src/local/layout.ts, src/host/host.ts (runs a node).
  */
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { nearestNameHint } from '#src/base/nearest-name.ts';
@@ -13,7 +13,7 @@ import { listKubectlConfigFiles } from './local/kubectl-config.ts';
 import { containerClusterOf } from './container/routing.ts';
 import { formatCommandHelp, formatDailyCommandList, formatFullCommandList, formatUsageHint } from './help.ts';
 import { SubcommandError, UsageError } from './usage.ts';
-import { withUserInvocation } from './self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 
 export { describeCommands, loadCommandUsageForms } from './command-table.ts';
 

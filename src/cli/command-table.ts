@@ -3,7 +3,7 @@
  * is loaded, and loading modules takes most of a command's time. So only types are imported at the top.
  */
 import type { SaveCodeCache } from '#src/host/compiled.ts';
-import type { CommandBundle } from './bundles.ts';
+import type { CommandBundle } from '#src/local/bundles.ts';
 import type { ContainerRouting } from './container/routing.ts';
 import type { CommandGroup } from './help.ts';
 import type { CommandUsageForm, CommandUsageForms } from './usage-forms.ts';

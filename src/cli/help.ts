@@ -1,5 +1,5 @@
 /** Generates the help texts from the tables that commands use to parse their flags. */
-import { withUserInvocation } from './self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { type FlagDefinition, type FlagTable, requireSubcommand } from './usage.ts';
 import {
   type CommandUsageForm,

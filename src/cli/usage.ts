@@ -2,15 +2,16 @@
  * Parses command-line flags. The error for an invalid flag names the flag, its value and a valid value. Each command's
  * flags are a table that this file parses and help.ts prints.
  */
-import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { nearestNameHint } from '#src/base/nearest-name.ts';
 import { isHostNameOrIpv4, WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
-import { defaultDataDirectory, findNodeDataDirectory, LOCAL_CLUSTER_DIRECTORY } from './machine/default-data.ts';
+import { defaultDataDirectory, findNodeDataDirectory, LOCAL_CLUSTER_DIRECTORY } from '#src/local/default-data.ts';
+import { UsageError } from '#src/local/usage-error.ts';
 
-/** The command line is wrong; the usage line is printed with it. */
-export class UsageError extends Error {}
+export { dataFlagSuffix } from '#src/local/default-data.ts';
+export { quoteShellWord } from '#src/local/shell-word.ts';
+export { UsageError };
 
 /** The subcommand is missing or unknown, so no usage line applies. */
 export class SubcommandError extends UsageError {}
@@ -186,16 +187,4 @@ export function readTextFlag(flags: ParsedFlags, name: string, fallback: string)
 export function readRepeatedFlag({ given = [] }: ParsedFlags, name: string): string[] | undefined {
   const values = given.flatMap((flag) => (flag.name === name ? (flag.value ?? []) : []));
   return values.length === 0 ? undefined : values;
-}
-
-/**
- * Returns the ` --data DIR` suffix for a command suggested in a message, or '' if the command finds that directory by
- * default.
- */
-export const dataFlagSuffix = (directory: string): string =>
-  resolve(directory) === resolve(defaultDataDirectory()) ? '' : ` --data ${quoteShellWord(directory)}`;
-
-/** Quotes a path for a shell, because readers copy the commands that a message shows. */
-export function quoteShellWord(path: string): string {
-  return /^[\w@%+=:,./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
 }

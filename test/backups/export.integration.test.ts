@@ -7,7 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import { createDirectoryBackupTarget } from '#src/backups/places/directory-target.ts';
 import { uploadVolumeBackup } from '#src/backups/write/volume-packer.ts';
 import { deriveVolumeBackupKey } from '#src/backups/format/volumes.ts';
-import { PROGRAM_ROOT } from '#src/cli/bundles.ts';
+import { PROGRAM_ROOT } from '#src/local/bundles.ts';
 import { loadClusterBackup } from '#src/cli/commands/restore-cluster-plan.ts';
 import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';

@@ -11,7 +11,7 @@ import { createHistogram, PerformanceObserver } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
-import { GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
+import { GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/local/processes.ts';
 import { createTrustBundle, issuePeerCertificate } from '#src/cluster/pki.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';

@@ -1,19 +1,20 @@
 /** A Kontiki cluster of three processes for the benchmarks, and clients of its peer links. */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { readAdminCredentials, sendRequestToNode } from '#src/cli/local/admin.ts';
+import { readAdminCredentials, sendRequestToNode } from '#src/local/admin.ts';
 import {
   clusterFileLayoutOf,
   requireTopologyNode,
   readLocalTopology,
   type ClusterFileLayout,
   type ClusterTopology,
-} from '#src/cli/local/layout.ts';
-import { runningNodePid, type spawnServer } from '#src/cli/local/processes.ts';
+} from '#src/local/layout.ts';
+import { runningNodePid, type spawnServer } from '#src/local/processes.ts';
 import { fetchClusterStatus } from '#src/cli/commands/status.ts';
 import type { ClientCredentials } from '#src/cluster/cluster.ts';
 import { connectWireClient } from '#src/consensus/wire/client-links.ts';
@@ -76,7 +77,9 @@ export async function startKontiki(
       maxBuffer: 1 << 26,
     });
   // A node must restart with the program and the V8 flags of its own checkout.
-  const processes = (await import(pathToFileURL(join(checkout, 'src/cli/local/processes.ts')).href)) as {
+  // Up to 0.9.0 the module was in src/cli.
+  const home = existsSync(join(checkout, 'src/local')) ? 'src/local' : 'src/cli/local';
+  const processes = (await import(pathToFileURL(join(checkout, home, 'processes.ts')).href)) as {
     spawnServer: typeof spawnServer;
   };
   await run('up', '--detach', '--port', String(port), '--nodes', String(nodes), '--runtime', 'process', ...flags);

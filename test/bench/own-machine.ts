@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
+import { SERVER_V8_FLAGS } from '#src/local/processes.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
 import { PREFIX, reap, removeCgroups, removeTree } from '#test/support/reap.ts';

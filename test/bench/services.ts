@@ -7,7 +7,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
+import { SERVER_V8_FLAGS } from '#src/local/processes.ts';
 import { servicesLoop } from './services-loop.ts';
 
 export async function servicesBench({ quick }: { quick: boolean }): Promise<void> {

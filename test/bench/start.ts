@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parse } from 'yaml';
-import { findRandomFreeBasePort } from '#src/cli/local/preflight.ts';
+import { findRandomFreeBasePort } from '#src/local/preflight.ts';
 import { connect } from '#test/kubernetes/connection.ts';
 import { startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { type ComparisonOptions, type Contender, CONTROL, runComparison } from './comparison.ts';

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { FIRST_NODE_PROBE_TIMEOUT_MS, requestWithFailover } from '#src/cli/local/admin.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '#src/cli/local/layout.ts';
+import { FIRST_NODE_PROBE_TIMEOUT_MS, requestWithFailover } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { loopback } from '#test/support/loopback.ts';
 

@@ -6,7 +6,7 @@ import test from 'ava';
 import { readImports } from '#test/scripts/imports.ts';
 import { main } from '#src/cli/cli.ts';
 import { COMMANDS } from '#src/cli/command-table.ts';
-import { SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
+import { SERVER_V8_FLAGS } from '#src/local/processes.ts';
 import {
   commandBundleFile,
   SINGLE_FILE_BUNDLES,
@@ -16,7 +16,7 @@ import {
   preferAgentCommand,
   PROGRAM_ROOT,
   TEST_CLUSTER_BUNDLE,
-} from '#src/cli/bundles.ts';
+} from '#src/local/bundles.ts';
 import { needs } from '#test/support/needs.ts';
 
 const run = (...args: string[]): string => execFileSync(process.execPath, args, { encoding: 'utf8' });
@@ -112,7 +112,7 @@ test("a server's V8 flags keep Node's built-in code cache usable", (t) => {
 test('a copy of a checkout does not run the bundles that were built from the original', async (t) => {
   const copy = realpathSync(mkdtempSync(join(tmpdir(), 'kontiki-copy-')));
   t.teardown(() => rmSync(copy, { recursive: true }));
-  const module = 'src/cli/bundles.ts';
+  const module = 'src/local/bundles.ts';
   for (const path of [module, 'package.json']) cpSync(join(PROGRAM_ROOT, path), join(copy, path));
   const bundles = join(copy, '.cache/joined/0123');
   mkdirSync(bundles, { recursive: true });

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { describeCommands, main } from '#src/cli/cli.ts';
 import { COMMANDS } from '#src/cli/command-table.ts';
-import { KONTIKI_INVOCATION } from '#src/cli/self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { readFlags } from '#src/cli/usage.ts';
 import { type CommandUsageForm, subcommandOf, subcommandsOf } from '#src/cli/usage-forms.ts';
 

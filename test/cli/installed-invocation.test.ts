@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { installedInvocation } from '#src/cli/self.ts';
+import { installedInvocation } from '#src/local/self.ts';
 
 test("it is kontiki only if the user's own PATH leads to this package", (t) => {
   const top = realpathSync(mkdtempSync(join(tmpdir(), 'kt-self-')));

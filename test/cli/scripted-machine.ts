@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { type ClusterFileLayout, clusterFileLayoutOf } from '#src/cli/local/layout.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf } from '#src/local/layout.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { loopback } from '#test/support/loopback.ts';

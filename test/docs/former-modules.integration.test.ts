@@ -3,12 +3,12 @@ import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
-import { PROGRAM_ROOT } from '#src/cli/bundles.ts';
+import { PROGRAM_ROOT } from '#src/local/bundles.ts';
 import { hasCommit, LAST_RELEASE } from '#test/support/earlier-release.ts';
 import { needs } from '#test/support/needs.ts';
-import { DELETED_MODULES, MODULES_MOVED_TO_TESTS, RENAMED_MODULES } from '../../.build/former-modules.ts';
+import { COPIED_FILES, DELETED_MODULES, MODULES_MOVED_TO_TESTS, RENAMED_MODULES } from '../../.build/former-modules.ts';
 
-const MOVED = { ...RENAMED_MODULES, ...MODULES_MOVED_TO_TESTS };
+const MOVED = { ...RENAMED_MODULES, ...COPIED_FILES, ...MODULES_MOVED_TO_TESTS };
 const FORMER = [...Object.keys(MOVED), ...DELETED_MODULES];
 
 const exists = (path: string): boolean => existsSync(join(PROGRAM_ROOT, path));

@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { describeCommands } from '#src/cli/cli.ts';
-import { AGENT_V8_FLAGS, GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
-import { DEBIAN_SYSTEMD_UNIT } from '#src/cli/machine/unit.ts';
+import { AGENT_V8_FLAGS, GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/local/processes.ts';
+import { DEBIAN_SYSTEMD_UNIT } from '#src/local/unit.ts';
 import { KONTIKI_VERSION } from '#src/node/version.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 

@@ -6,7 +6,7 @@ import { hash } from 'node:crypto';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { clusterFileLayoutOf, readNodeContainerInfo } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf, readNodeContainerInfo } from '#src/local/layout.ts';
 import { buildTarArchive } from '#src/drivers/engines/tar.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { fileEntry } from '#test/support/image-archives.ts';

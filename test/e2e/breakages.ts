@@ -4,8 +4,8 @@ import { connect, createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { background, eventually, type Lab, type LabOptions } from '#test/support/lab.ts';
-import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
-import { runningNodePid } from '#src/cli/local/processes.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
+import { runningNodePid } from '#src/local/processes.ts';
 
 /** The program is not looked up through PATH, where an npm package has a program of the same name. */
 const NFT = findProgram('nft') ?? 'nft';

@@ -4,8 +4,8 @@
  */
 import { text } from 'node:stream/consumers';
 import { recordHistory } from '#src/lab/real/nodes/history.ts';
-import { readAdminCredentials } from '#src/cli/local/admin.ts';
-import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
+import { readAdminCredentials } from '#src/local/admin.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 
 const [folder = '', file = '', seed, ...nodes] = process.argv.slice(2);
 const recorder = await recordHistory({

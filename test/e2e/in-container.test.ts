@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { ClusterCheckReport } from '#src/cli/check/results.ts';
 import { COMPANION_USER_IDS } from '#src/drivers/confinement/confinement.ts';
-import { clusterFileLayoutOf, readNodeContainerInfo } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf, readNodeContainerInfo } from '#src/local/layout.ts';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';

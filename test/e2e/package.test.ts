@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { detectContainerEngine } from '#src/cli/local/preflight.ts';
+import { detectContainerEngine } from '#src/local/preflight.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { KONTIKI_VERSION } from '#src/node/version.ts';
 import { installPackage, npmPath } from '#test/support/installed-package.ts';

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connectToContainerEngine } from '#src/cli/container/engine.ts';
 import { startNodeContainer } from '#src/cli/container/node-container.ts';
-import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { createDockerRuntime } from '#src/drivers/docker/docker.ts';
 import { connectDockerEngine } from '#src/drivers/docker/engine.ts';
 import { pressOnContainer } from '#src/drivers/pod-faults/pressure.ts';

@@ -8,7 +8,7 @@
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
-import { clusterFileLayoutOf, readLocalTopology } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf, readLocalTopology } from '#src/local/layout.ts';
 import { HTTP_IDLE_TIMEOUTS } from '#src/drivers/http/idle-connections.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { isLong } from '#test/sim/seeds.ts';

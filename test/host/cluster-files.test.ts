@@ -7,7 +7,7 @@ import { parse } from 'yaml';
 import { configureEmptyNodeToJoin } from '#src/cli/local/rejoin.ts';
 import { writePrivateFileAtomically, writeFileIfAbsent } from '#src/host/cluster-files.ts';
 import { writeMissingSettings } from '#src/cli/local/first-start.ts';
-import { clusterFileLayoutOf, type ClusterTopology, readLocalTopology } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf, type ClusterTopology, readLocalTopology } from '#src/local/layout.ts';
 import { parseNodeTimingSettings } from '#src/node/settings/config.ts';
 import { tracePower } from '#test/support/power-trace.ts';
 

@@ -1,6 +1,6 @@
 /** Counts page faults in a process with a node's malloc settings. */
 import { execFileSync } from 'node:child_process';
-import { GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
+import { GLIBC_MALLOC_SETTINGS } from '#src/local/processes.ts';
 import { needs } from '#test/support/needs.ts';
 
 const PACKS = 32;

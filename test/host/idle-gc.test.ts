@@ -1,5 +1,5 @@
 import test from 'ava';
-import { SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
+import { SERVER_V8_FLAGS } from '#src/local/processes.ts';
 import { chooseIdleGcKind } from '#src/host/idle-gc.ts';
 
 const MB = 1024 * 1024;

@@ -2,7 +2,7 @@
 import { dirname, join } from 'node:path';
 import test from 'ava';
 import { LocalLabCluster } from '#src/lab/real/nodes/local-cluster.ts';
-import { runningNodePid } from '#src/cli/local/processes.ts';
+import { runningNodePid } from '#src/local/processes.ts';
 import { FaultInjector } from '#src/sim/fault-injector.ts';
 import { createLab, eventually, PROJECT } from '#test/support/lab.ts';
 

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } fr
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { PROGRAM_ROOT } from '#src/cli/bundles.ts';
+import { PROGRAM_ROOT } from '#src/local/bundles.ts';
 import { experimentKindOf } from '#src/lab/lab.ts';
 import { loadExperimentFile } from '#src/lab/real/file.ts';
 import { ExperimentRunner } from '#src/lab/real/simulation/player.ts';

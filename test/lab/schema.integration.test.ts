@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { parse, parseAllDocuments } from 'yaml';
 import { isRecord } from '#src/base/is-record.ts';
-import { PROGRAM_ROOT } from '#src/cli/bundles.ts';
+import { PROGRAM_ROOT } from '#src/local/bundles.ts';
 import { EXPERIMENT_SCHEMA_FILE } from '#src/cli/lab/schema.ts';
 import { listExperimentFiles } from '#test/support/experiment-files.ts';
 import { generateExperimentSchema, type Schema } from '#test/support/experiment-schema.ts';

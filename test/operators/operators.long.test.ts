@@ -7,7 +7,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { findRandomFreeBasePort } from '#src/cli/local/preflight.ts';
+import { findRandomFreeBasePort } from '#src/local/preflight.ts';
 import { findPrograms, startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { kubectlPath, MAIN, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';

@@ -6,7 +6,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { main as Main } from '#src/cli/cli.ts';
-import { currentBundleFolder } from '#src/cli/bundles.ts';
+import { currentBundleFolder } from '#src/local/bundles.ts';
 import type { Output } from './lab.ts';
 
 export interface Asked {

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { mock } from 'node:test';
-import { PROGRAM_ROOT } from '#src/cli/bundles.ts';
+import { PROGRAM_ROOT } from '#src/local/bundles.ts';
 import { EXPERIMENT_KINDS, experimentKindOf } from '#src/lab/lab.ts';
 import { YamlField } from '#src/lab/fields.ts';
 import { namesOfAnyEngine, STORY_ENGINES, STORY_TARGETS } from '#src/lab/story/engines.ts';

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
+import { GLIBC_MALLOC_SETTINGS } from '#src/local/processes.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { BUSY_V8_FLAGS } from '#src/drivers/companions.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';

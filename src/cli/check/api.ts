@@ -4,8 +4,8 @@
 import { Fault, isFault } from '#src/base/fault.ts';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { readAllWebSocketMessages } from '#src/drivers/http/web-socket-client.ts';
-import { nodesByReachability, readAdminCredentials } from '../local/admin.ts';
-import { type ClusterFileLayout, type ClusterTopology, nodeApiUrl, type TopologyNode } from '../local/layout.ts';
+import { nodesByReachability, readAdminCredentials } from '#src/local/admin.ts';
+import { type ClusterFileLayout, type ClusterTopology, nodeApiUrl, type TopologyNode } from '#src/local/layout.ts';
 
 const TIMEOUT_MS = 5000;
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;

@@ -3,8 +3,8 @@ import type { ClientCertificateView } from '#src/cluster/access.ts';
 import { DEFAULT_CLUSTER_NAME, formatKubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { type KubeconfigAdminCredentials, listKubeconfigServers } from '#src/host/kubeconfig-file.ts';
 import { formatTextTable } from '../help.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
-import { requestIfSupported } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
+import { requestIfSupported } from '#src/local/admin.ts';
 import {
   DATA_FLAG,
   JSON_FLAG,

@@ -1,8 +1,8 @@
 /** `kontiki actors`: the live actors of every node, with their state, last decision and last transitions. */
 import { describeLifecycleState, describeStateMachineDecision } from '#src/base/state-texts.ts';
 import { formatTransitionStep } from '#src/health/why/print.ts';
-import { noNodeRespondsFault, readAdminCredentials, sendRequestToNode } from '../local/admin.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { noNodeRespondsFault, readAdminCredentials, sendRequestToNode } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, readTextFlag } from '../usage.ts';
 
 export const ACTORS_COMMAND_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };

@@ -19,8 +19,8 @@ import { readTextFile } from '#src/host/user-files.ts';
 import { type AdminApiClient, openAdminApiClient } from '../check/api.ts';
 import type { ScheduledBackupStatus } from '../local/backups.ts';
 import { abortOnInterrupt } from '../local/interruption.ts';
-import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
-import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
+import { type ClusterFileLayout, readClusterTopology } from '#src/local/layout.ts';
+import { type ClusterStatusView, fetchClusterStatusView } from '#src/local/view.ts';
 import { DATA_FLAG, readIntegerFlag, type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
 import {
   BUCKET_FLAGS,

@@ -6,9 +6,9 @@ import { formatMebibytes } from '#src/backups/inventory.ts';
 import { lacksContent } from '#src/backups/record.ts';
 import type { BackupVerifyProgress } from '#src/backups/write/writer.ts';
 import { Fault } from '#src/base/fault.ts';
-import { requestIfSupported } from '../local/admin.ts';
+import { requestIfSupported } from '#src/local/admin.ts';
 import { describeBackups, type ScheduledBackupStatus } from '../local/backups.ts';
-import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
+import { type ClusterFileLayout, readClusterTopology } from '#src/local/layout.ts';
 import { ByteProgressBar } from './byte-progress.ts';
 
 const ANSWER_MS = 60_000;

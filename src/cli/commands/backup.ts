@@ -4,7 +4,7 @@ import { formatMebibytes } from '#src/backups/inventory.ts';
 import type { BackupListResponse } from '#src/backups/restore/restore-requests.ts';
 import { Fault } from '#src/base/fault.ts';
 import { formatTextTable } from '../help.ts';
-import { nodesByReachability, requestIfSupported } from '../local/admin.ts';
+import { nodesByReachability, requestIfSupported } from '#src/local/admin.ts';
 import { chooseCluster } from '../local/chosen-cluster.ts';
 import {
   describeBackups,
@@ -14,7 +14,7 @@ import {
   restoreSiteFlags,
   type ScheduledBackupStatus,
 } from '../local/backups.ts';
-import { readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
+import { readClusterTopology, type ClusterFileLayout } from '#src/local/layout.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand } from '../usage.ts';
 import { BACKUP_SCHEDULE_FLAGS, NEW_PLACE_FLAG, scheduleBackups } from './backup-schedule.ts';
 import { verifyBackups } from './backup-verify.ts';

@@ -5,7 +5,7 @@
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { SelfSubjectAccessReview, SelfSubjectReview } from '#src/api/objects/access.ts';
 import { isFault } from '#src/base/fault.ts';
-import { clusterFileLayoutOf } from '../local/layout.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { type KubeconfigApiClient, kubeconfigPathsOf, openKubeconfig } from '../local/user-kubeconfig.ts';
 import { DATA_FLAG, type FlagTable, JSON_FLAG, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { type NamedRole, type RbacCheckedAction, suggestRbacFix } from './missing-binding.ts';

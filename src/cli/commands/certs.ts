@@ -4,8 +4,8 @@ import { CLUSTER_KEY_NAME, KEY_ROTATION_TARGETS, type KeyRotationTarget } from '
 import { TRUST_BUNDLE_ENTRY_NAMES, type TrustBundleEntryName } from '#src/cluster/pki.ts';
 import type { CertificatesView, TrustRootStatus } from '#src/cluster/rotator.ts';
 import { formatTextTable } from '../help.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
-import { requestIfSupported } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
+import { requestIfSupported } from '#src/local/admin.ts';
 import {
   DATA_FLAG,
   JSON_FLAG,

@@ -2,8 +2,8 @@
  * `kontiki changes --since 3h`: shows what changed in the whole cluster between two points in time within the last day.
  */
 import type { ChangedObject, HistoryDiffResponse } from '#src/dashboard/answers.ts';
-import { requestWithFailover } from '../local/admin.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { requestWithFailover } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
 import { readChoiceFlag, DATA_FLAG, readFlags, readTextFlag, type FlagTable } from '../usage.ts';
 

@@ -3,9 +3,9 @@ import { constants } from 'node:os';
 import { openAdminApiClient } from '../check/api.ts';
 import { checkCluster } from '../check/check.ts';
 import { formatCheckReport } from '../check/results.ts';
-import { requestWithFailover } from '../local/admin.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
-import { withUserInvocation } from '../self.ts';
+import { requestWithFailover } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { DATA_FLAG, readIntegerFlag, JSON_FLAG, readFlags, readTextFlag, type FlagTable } from '../usage.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;

@@ -3,10 +3,10 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { formatTextTable } from '../help.ts';
 import { findLocalClusters, type ListedCluster } from '../local/cluster-list.ts';
 import { nodeHostingModeOf } from '../local/cluster-shape.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
 import { findClusterOfKubeconfig } from '../local/meant-cluster.ts';
-import { runningNodePid } from '../local/processes.ts';
-import { CLUSTER_START_INVOCATION } from '../self.ts';
+import { runningNodePid } from '#src/local/processes.ts';
+import { CLUSTER_START_INVOCATION } from '#src/local/self.ts';
 import { JSON_FLAG, readFlags } from '../usage.ts';
 
 export const CLUSTERS_FLAGS = { json: JSON_FLAG } as const;

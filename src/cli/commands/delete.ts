@@ -5,9 +5,9 @@ import { Fault } from '#src/base/fault.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { describeLocalCluster, holdsLocalCluster, unlistLocalCluster } from '../local/cluster-list.ts';
 import { writeClusterStoppedMarker } from '../local/down-notice.ts';
-import { type ClusterFileLayout, clusterFileLayoutOf, NODE_CONTAINER_INFO_FILE } from '../local/layout.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf, NODE_CONTAINER_INFO_FILE } from '#src/local/layout.ts';
 import { confirmMeantCluster, requireClusterNamed } from '../local/meant-cluster.ts';
-import { LOCAL_CLUSTER_DIRECTORY } from '../machine/default-data.ts';
+import { LOCAL_CLUSTER_DIRECTORY } from '#src/local/default-data.ts';
 import { promptForConfirmation } from '../prompt.ts';
 import { DATA_FLAG, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { stopAllNodes } from './down.ts';
@@ -16,7 +16,7 @@ export const DELETE_FLAGS = {
   data: { ...DATA_FLAG, find: () => LOCAL_CLUSTER_DIRECTORY, meaning: 'the data directory, in place of a name' },
 } as const;
 
-/** What a local cluster keeps in its directory (../local/layout.ts). Users may have put backups and manifests beside it. */
+/** What a local cluster keeps in its directory (src/local/layout.ts). Users may have put backups and manifests beside it. */
 const OWN_FILE =
   /^(n\d(\..+)?|(cluster|container)\.json.*|kubeconfig(\.lock|.*\.new)?|forwarder\.log|before-docker|\.(down|gitignore|preflight))$/;
 /** These go last, so that an interrupted command can be repeated. */

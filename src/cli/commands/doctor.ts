@@ -7,15 +7,15 @@ import { isFault, type Fault, errorMessageOf } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import { readAdminCredentials, requestWithFailover, sendRequestToNode } from '../local/admin.ts';
+import { readAdminCredentials, requestWithFailover, sendRequestToNode } from '#src/local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
-import { hasKubectl, HOW_TO_GET_KUBECTL } from '../local/kubectl.ts';
+import { hasKubectl, HOW_TO_GET_KUBECTL } from '#src/local/kubectl.ts';
 import {
   clusterFileLayoutOf,
   readClusterTopology,
   type ClusterFileLayout,
   type ClusterTopology,
-} from '../local/layout.ts';
+} from '#src/local/layout.ts';
 import { formatDiagnosticLines, groupDiagnosticsByHosts, hasDiagnosticErrors } from '../machine/findings.ts';
 import { hasNodeIdentity, hasSupervisor, nodeStartAdvice } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';

@@ -11,12 +11,12 @@ import { readSystemdUnitState, type SystemdUnit } from '#src/host/supervisor.ts'
 import { dismissKeeper, listLiveKeepers } from '#src/drivers/node-faults/keeper-files.ts';
 import { describeLocalCluster } from '../local/cluster-list.ts';
 import { writeClusterStoppedMarker } from '../local/down-notice.ts';
-import { type ClusterFileLayout, clusterFileLayoutOf, readLocalTopology } from '../local/layout.ts';
-import { processStartTimeOf, runningNodePid, stopNodeProcess } from '../local/processes.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf, readLocalTopology } from '#src/local/layout.ts';
+import { processStartTimeOf, runningNodePid, stopNodeProcess } from '#src/local/processes.ts';
 import { removeNodeLeftovers } from '../local/leftovers.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { DATA_FLAG, dataFlagSuffix, readFlags, readTextFlag } from '../usage.ts';
 import { exitStopsContainer } from './own-container.ts';
 

@@ -7,9 +7,9 @@ import { formatPodFaultEffect } from '#src/base/pod-faults.ts';
 import { InvalidFieldError } from '#src/base/validators.ts';
 import { listLiveKeepers, wakeKeeper } from '#src/drivers/node-faults/keeper-files.ts';
 import type { CommandUsageForm } from '../usage-forms.ts';
-import { fetchAllNodeStatuses, readAdminCredentials } from '../local/admin.ts';
-import { type ClusterFileLayout, clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
-import { injectFault } from '../run/inject-fault.cjs';
+import { fetchAllNodeStatuses, readAdminCredentials } from '#src/local/admin.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '#src/local/layout.ts';
+import { injectFault } from '#src/local/inject-fault.cjs';
 import { DATA_FLAG, JSON_FLAG, readFlags, readTextFlag, UsageError } from '../usage.ts';
 
 /** The exit code of a fault that met nothing, as of an experiment that is not judged. */

@@ -6,9 +6,9 @@ import type { MessageToRelay } from '#src/federation/services/relay-table.ts';
 import type { FederationStatus } from '#src/federation/status.ts';
 import type { FederationGrant } from '#src/federation/workloads/accepts.ts';
 import { formatTextTable } from '../help.ts';
-import { nodesByReachability, requestWithFailover } from '../local/admin.ts';
-import { clusterFileLayoutOf, type ClusterTopology, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
-import { withUserInvocation } from '../self.ts';
+import { nodesByReachability, requestWithFailover } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, type ClusterTopology, nodeApiUrl, readClusterTopology } from '#src/local/layout.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import {
   DATA_FLAG,
   type FlagTable,

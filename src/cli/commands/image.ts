@@ -9,8 +9,8 @@ import type { NodeImageDeliveryResult } from '#src/kubelet/images.ts';
 import { loadedImageEngineName } from '#src/client/loaded-images.ts';
 import type { ImageList } from '#src/node/routes/image-routes.ts';
 import { formatTextTable } from '../help.ts';
-import { nodesByReachability, readAdminCredentials } from '../local/admin.ts';
-import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
+import { nodesByReachability, readAdminCredentials } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '#src/local/layout.ts';
 import {
   type KubeconfigApiClient,
   type LongRunningApiRequest,

@@ -5,7 +5,7 @@ import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { probeListenError } from '#src/host/own-addresses.ts';
 import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import { requireLinux } from '../container/placement.ts';
-import { clusterFileLayoutOf } from '../local/layout.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { rejoinCluster } from '../machine/anew.ts';
 import { startNewNode } from '../machine/first-start.ts';
 import { buildFirstNodeSettings } from '../machine/machine.ts';
@@ -19,7 +19,7 @@ import {
 import type { NodeSettingsFile } from '../machine/preflight.ts';
 import { readNodeSettingsFile } from '../machine/settings-file.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { readHostFlag, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { localAddressTowards } from './own-address.ts';
 

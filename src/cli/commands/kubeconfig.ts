@@ -5,9 +5,9 @@
 import { requestFailureReason } from '#src/base/http-faults.ts';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { Fault } from '#src/base/fault.ts';
-import { readAdminCredentials } from '../local/admin.ts';
+import { readAdminCredentials } from '#src/local/admin.ts';
 import { type KubeconfigContextRef, listKubeconfigContexts, withCurrentContext } from '#src/host/kubeconfig-file.ts';
-import { clusterFileLayoutOf } from '../local/layout.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { DATA_FLAG, readFlags, readTextFlag } from '../usage.ts';
 import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 import { readKubeconfigText } from '#src/host/locked-kubeconfig.ts';

@@ -9,14 +9,14 @@ import {
   type ClusterFileLayout,
   type ClusterTopology,
   type TopologyNode,
-} from '../local/layout.ts';
-import { stopNodeProcess, runningNodePid, spawnServer, waitFor, readNodeLogTail } from '../local/processes.ts';
+} from '#src/local/layout.ts';
+import { stopNodeProcess, runningNodePid, spawnServer, waitFor, readNodeLogTail } from '#src/local/processes.ts';
 import { archiveMembershipFiles, readNodeIdentityFile } from '../machine/anew.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { fetchClusterStatus, removedNodeMessage } from './status.ts';
 import { DATA_FLAG, dataFlagSuffix, readFlags, readTextFlag } from '../usage.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { requestWithFailover } from '../local/admin.ts';
+import { requestWithFailover } from '#src/local/admin.ts';
 import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 
 const START_DEADLINE_MS = 60_000;

@@ -6,8 +6,8 @@ import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { LogSearchEntry } from '#src/telemetry/log-entries.ts';
 import { LOG_QUERY_LINES_DEFAULT } from '#src/telemetry/log-query.ts';
-import { openStreamWithFailover, requestWithFailover } from '../local/admin.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { openStreamWithFailover, requestWithFailover } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
 import {
   DATA_FLAG,

@@ -12,15 +12,15 @@ import {
   readAdminCredentials,
   requestWithFailover,
   sendRequestToNode,
-} from '../local/admin.ts';
+} from '#src/local/admin.ts';
 import {
   clusterFileLayoutOf,
   readClusterTopology,
   type ClusterFileLayout,
   type ClusterTopology,
-} from '../local/layout.ts';
-import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
-import { withUserInvocation } from '../self.ts';
+} from '#src/local/layout.ts';
+import { type ClusterStatusView, fetchClusterStatusView } from '#src/local/view.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { withAccessOutlasting } from '../members/removal-access.ts';
 import {
   DATA_FLAG,

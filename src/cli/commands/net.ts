@@ -10,8 +10,8 @@ import {
   type NetworkFlowObjectRef,
 } from '#src/network/explain-flow.ts';
 import { nodeProblemsAffecting, verdictWithNodeProblems } from '#src/health/why/node-problems.ts';
-import { requestWithFailover } from '../local/admin.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { requestWithFailover } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
 import {
   readChoiceFlag,

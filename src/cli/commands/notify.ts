@@ -5,10 +5,10 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { NotificationsView, ReceiverView } from '#src/dashboard/answers.ts';
 import { RECEIVER_TYPES } from '#src/telemetry/notify/services/receivers.ts';
 import { formatTextTable } from '../help.ts';
-import { requestIfSupported } from '../local/admin.ts';
+import { requestIfSupported } from '#src/local/admin.ts';
 import { chooseCluster } from '../local/chosen-cluster.ts';
-import { readClusterTopology } from '../local/layout.ts';
-import { withUserInvocation } from '../self.ts';
+import { readClusterTopology } from '#src/local/layout.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { DATA_FLAG, JSON_FLAG, type ParsedFlags, readFlags, requireSubcommand, UsageError } from '../usage.ts';
 
 const PATH = '/cluster/v1/notifications';

@@ -5,9 +5,9 @@
  */
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
-import { fetchAllNodeStatuses } from '../local/admin.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
-import { isPortListening } from '../local/preflight.ts';
+import { fetchAllNodeStatuses } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
+import { isPortListening } from '#src/local/preflight.ts';
 
 const CONNECT_MS = 5000;
 

@@ -27,12 +27,12 @@ import {
   openStoppedNodeDirectory,
   createErrorsOnlyLog,
 } from '../local/data-directory.ts';
-import { clusterFileLayoutOf } from '../local/layout.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { readNodeIdentityFile } from '../machine/anew.ts';
-import { findNodeDataDirectory } from '../machine/default-data.ts';
+import { findNodeDataDirectory } from '#src/local/default-data.ts';
 import { hasNodeIdentity, nodeStartAdvice } from '../machine/machine.ts';
 import { findSupervisor, type Supervisor } from '../machine/supervisor.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { JSON_FLAG, quoteShellWord, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { observeClusterLiveness } from './recover-guard.ts';
 import {

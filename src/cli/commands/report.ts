@@ -2,7 +2,7 @@
 import { gzipSync } from 'node:zlib';
 import { buildTarArchive, type TarEntry } from '#src/drivers/engines/tar.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
-import { clusterFileLayoutOf } from '../local/layout.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { collectBugReport } from '../report/contents.ts';
 import { DATA_FLAG, readFlags, readTextFlag, type FlagTable } from '../usage.ts';
 

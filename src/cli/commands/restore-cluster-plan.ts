@@ -30,7 +30,7 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { formatTextTable } from '../help.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { defaultNodeName } from './own-address.ts';
 import { promptForAnswer } from '../prompt.ts';
 import type { RestoreSource } from './restore-source.ts';

@@ -18,14 +18,14 @@ import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import { isNodeName, NODE_NAME_REQUIREMENT_TEXT } from '#src/node/settings/config.ts';
 import { settingFlags } from './setting-flags.ts';
 import { requireLinux } from '../container/placement.ts';
-import { requestWithFailover } from '../local/admin.ts';
+import { requestWithFailover } from '#src/local/admin.ts';
 import { topologyFromFlags } from '../local/cluster-shape.ts';
 import {
   clusterFileLayoutOf,
   NODE_CONTAINER_INFO_FILE,
   readClusterTopology,
   type ClusterFileLayout,
-} from '../local/layout.ts';
+} from '#src/local/layout.ts';
 import { LOCAL_DEFAULTS_FILE, NODE_COUNT_RANGE, readLocalClusterDefaults } from '../local/up-flags.ts';
 import { buildFirstNodeSettings, hasBackgroundNode } from '../machine/machine.ts';
 import { startNodeAtAddress } from '../machine/moved.ts';
@@ -40,7 +40,7 @@ import { buildRestoredNode, type RestoredNode, type RestoredState } from '../mac
 import { readNodeSettingsFile } from '../machine/settings-file.ts';
 import { startNode } from '../machine/start.ts';
 import { findSupervisor, requireSupervisor } from '../machine/supervisor.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import {
   dataFlagSuffix,
   readChoiceFlag,

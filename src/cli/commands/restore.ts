@@ -15,8 +15,8 @@ import type {
 import { Fault } from '#src/base/fault.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { formatTextTable } from '../help.ts';
-import { readClusterTopology, type ClusterFileLayout, type ClusterTopology } from '../local/layout.ts';
-import { requestIfSupported } from '../local/admin.ts';
+import { readClusterTopology, type ClusterFileLayout, type ClusterTopology } from '#src/local/layout.ts';
+import { requestIfSupported } from '#src/local/admin.ts';
 import { chooseCluster } from '../local/chosen-cluster.ts';
 import {
   DATA_FLAG,
@@ -27,7 +27,7 @@ import {
   readTextFlag,
   UsageError,
 } from '../usage.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { followRestore } from './restore-progress.ts';
 import { BUCKET_FLAGS, parseBackupSource, PARTIAL_FLAG, readBucketFlags, readRestoreKeys } from './restore-source.ts';
 import { promptForConfirmation } from '../prompt.ts';

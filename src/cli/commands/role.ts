@@ -9,8 +9,8 @@ import { hasHttpStatus } from '#src/base/http-faults.ts';
 import { FORMER_INCARNATION_FILE } from '#src/cluster/identity.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { Fault } from '#src/base/fault.ts';
-import { fetchAllNodeStatuses, requestWithFailover } from '../local/admin.ts';
-import { nodeApiUrl, clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
+import { fetchAllNodeStatuses, requestWithFailover } from '#src/local/admin.ts';
+import { nodeApiUrl, clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '#src/local/layout.ts';
 import {
   type JoinTarget,
   MEMBERSHIP_FILES,

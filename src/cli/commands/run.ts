@@ -1,16 +1,16 @@
 /**
  * `kontiki run -- COMMAND`: runs a command with a throw-away cluster (docs/test-clusters.md). This process only waits;
  * the cluster runs in a separate process, which also cleans up.
- * Read next: ../run/launch.cjs, test-cluster.ts.
+ * Read next: src/local/launch.cjs, test-cluster.ts.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { HOW_TO_GET_KUBECTL } from '../local/kubectl.ts';
+import { HOW_TO_GET_KUBECTL } from '#src/local/kubectl.ts';
 import type { CommandUsageForm } from '../usage-forms.ts';
-import { launchCluster, type LaunchedCluster } from '../run/launch.cjs';
+import { launchCluster, type LaunchedCluster } from '#src/local/launch.cjs';
 import { processSessionIdOf } from '../run/proc-files.ts';
 import { readRepeatedFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
 

@@ -8,9 +8,9 @@ import { prepareOutputFile } from '#src/host/output-file.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { Fault } from '#src/base/fault.ts';
 import { formatTextTable } from '../help.ts';
-import { isUnknownRoute, requestWithFailover } from '../local/admin.ts';
-import { clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
-import { withUserInvocation } from '../self.ts';
+import { isUnknownRoute, requestWithFailover } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '#src/local/layout.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, readTextFlag } from '../usage.ts';
 
 const TIMEOUT_MS = 20_000;

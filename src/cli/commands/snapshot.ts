@@ -22,11 +22,11 @@ import {
 } from '#src/node/recovery/stopped-node-data.ts';
 import { loadStoreFromBackup } from '#src/backups/format/read-store.ts';
 import { settingFlags } from './setting-flags.ts';
-import { explainMissingLeader, nodesByReachability, readAdminCredentials } from '../local/admin.ts';
+import { explainMissingLeader, nodesByReachability, readAdminCredentials } from '#src/local/admin.ts';
 import { describeMissingRaftEntries, LOST_NODES_ADVICE, openStoppedNodeDirectory } from '../local/data-directory.ts';
-import { type ClusterFileLayout, clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
 import { buildRestoredNode } from '../machine/restored-node.ts';
-import { KONTIKI_INVOCATION, withUserInvocation } from '../self.ts';
+import { KONTIKI_INVOCATION, withUserInvocation } from '#src/local/self.ts';
 import {
   DATA_FLAG,
   readHostFlag,

@@ -4,8 +4,8 @@ import type { Problem } from '#src/base/problems.ts';
 import type { DiagnosesResponse, ObjectIssue } from '#src/health/answers/answers.ts';
 import { isBadLinkIssue, isDegradedMachineIssue } from '#src/health/why/machine-causes.ts';
 import { formatDiagnosisHeadline, formatUnobserved } from '#src/health/why/print.ts';
-import { readRequestCredentials, sendRequestToNode } from '../local/admin.ts';
-import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
+import { readRequestCredentials, sendRequestToNode } from '#src/local/admin.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 
 export const DIAGNOSES_PATH = '/ui/api/diagnoses';
 const ANSWER_MS_MAX = 10_000;

@@ -2,8 +2,8 @@
 import { formatEvictedCount, groupEvictedPodsByCause, nodePressuresOf } from '#src/api/evictions.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { readRequestCredentials, sendRequestToNode } from '../local/admin.ts';
-import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
+import { readRequestCredentials, sendRequestToNode } from '#src/local/admin.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 
 const ANSWER_MS_MAX = 3000;
 const PODS_MAX = 1000;

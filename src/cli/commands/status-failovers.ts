@@ -2,8 +2,8 @@
 import type { Event } from '#src/api/objects/event.ts';
 import { FAILOVER_EVENTS_SELECTOR, failoversIn } from '#src/health/why/failovers.ts';
 import { formatTruncatedNames } from '#src/network/pod-paths.ts';
-import { readRequestCredentials, sendRequestToNode } from '../local/admin.ts';
-import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
+import { readRequestCredentials, sendRequestToNode } from '#src/local/admin.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 
 const ANSWER_MS_MAX = 3000;
 

@@ -3,8 +3,8 @@ import type { Node } from '#src/api/objects/node.ts';
 import { isLocalNode } from '#src/network/node-facts.ts';
 import { describeTunnels } from '#src/network/pod-paths.ts';
 import { describeSiteAddresses, type SeenMembers } from '#src/network/site-address/losses.ts';
-import { readRequestCredentials, sendRequestToNode } from '../local/admin.ts';
-import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
+import { readRequestCredentials, sendRequestToNode } from '#src/local/admin.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 
 const ANSWER_MS_MAX = 3000;
 

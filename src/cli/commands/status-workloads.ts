@@ -1,7 +1,7 @@
 /** The lines of `kontiki status` about workloads that lack a Pod because a node is away. */
 import type { IssueObjectName, ObjectIssue } from '#src/health/answers/answers.ts';
-import { readRequestCredentials, sendRequestToNode } from '../local/admin.ts';
-import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
+import { readRequestCredentials, sendRequestToNode } from '#src/local/admin.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 import { isBeyondClusterLines } from './status-diagnoses.ts';
 
 const ANSWER_MS_MAX = 3000;

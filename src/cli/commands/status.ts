@@ -15,16 +15,21 @@ import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { formatTextTable } from '../help.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { isDegradedMachineIssue } from '#src/health/why/machine-causes.ts';
-import { noNodeRespondsFault, readRequestCredentials, requestWithFailover, sendRequestToNode } from '../local/admin.ts';
+import {
+  noNodeRespondsFault,
+  readRequestCredentials,
+  requestWithFailover,
+  sendRequestToNode,
+} from '#src/local/admin.ts';
 import { printAgentStatus, readAgentStatusFile } from '../local/agent-status.ts';
 import { fetchDuplicateSettingsLines, fetchBackupStatus, summarizeBackups } from '../local/backups.ts';
 import { chooseCluster } from '../local/chosen-cluster.ts';
 import type { NamedHealthReport } from '../local/health-lines.ts';
-import { type ClusterFileLayout, type ClusterTopology, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
-import { runningNodePid } from '../local/processes.ts';
-import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
+import { type ClusterFileLayout, type ClusterTopology, nodeApiUrl, readClusterTopology } from '#src/local/layout.ts';
+import { runningNodePid } from '#src/local/processes.ts';
+import { type ClusterStatusView, fetchClusterStatusView } from '#src/local/view.ts';
 import { nodeStartAdvice } from '../machine/machine.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags } from '../usage.ts';
 import {
   describeDiagnoses,

@@ -1,7 +1,7 @@
 /**
  * `kontiki test-cluster`: the process that runs a throw-away cluster. It starts the cluster requested on its standard
  * input. When that input closes, it kills the user command's processes and removes the cluster and its directory.
- * Read next: ../run/launch.cjs (the other side), ../run/in-memory.ts, ../run/real-nodes.ts.
+ * Read next: src/local/launch.cjs (the other side), ../run/in-memory.ts, ../run/real-nodes.ts.
  */
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -12,7 +12,7 @@ import type { SaveCodeCache } from '#src/host/compiled.ts';
 import { applyInitialManifests } from '../run/apply.ts';
 import { WrappedCommandProcesses } from '../run/command-processes.ts';
 import { startInMemoryTestCluster } from '../run/in-memory.ts';
-import { DIRECTORY_PREFIX, NODES_FOLDER, type Reply, type Request } from '../run/launch.cjs';
+import { DIRECTORY_PREFIX, NODES_FOLDER, type Reply, type Request } from '#src/local/launch.cjs';
 import { parseTestClusterOptions, type TestClusterOptions } from '../run/options.ts';
 import type { StartedTestCluster } from '../run/started-cluster.ts';
 import { readFlags, UsageError } from '../usage.ts';

@@ -2,8 +2,8 @@
 import { Fault } from '#src/base/fault.ts';
 import { sumDurationMs } from '#src/base/durations.ts';
 import { formatTextTable } from '../help.ts';
-import { nodesByReachability, requestWithFailover } from '../local/admin.ts';
-import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
+import { nodesByReachability, requestWithFailover } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '#src/local/layout.ts';
 import {
   readChoiceFlag,
   DATA_FLAG,

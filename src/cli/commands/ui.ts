@@ -5,9 +5,9 @@
 import { join } from 'node:path';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { Fault } from '#src/base/fault.ts';
-import { nodesByReachability, requestWithFailover } from '../local/admin.ts';
+import { nodesByReachability, requestWithFailover } from '#src/local/admin.ts';
 import { fallbackKubeconfigPaths } from '../local/chosen-cluster.ts';
-import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
+import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '#src/local/layout.ts';
 import { openKubeconfig } from '../local/user-kubeconfig.ts';
 import { findBrowserOpener } from '../open-in-browser.ts';
 import { DATA_FLAG, readFlags, readTextFlag, type FlagTable } from '../usage.ts';

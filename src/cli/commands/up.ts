@@ -13,10 +13,10 @@ import { applyDefaultClassFlag, readDefaultClassFlag, requireDefaultClassUsable 
 import { addRequestedNodes } from '../local/add-nodes.ts';
 import { waitForClusterDown } from '../local/down-notice.ts';
 import { dataFlagSuffix, readChoiceFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
-import { clusterFileLayoutOf, type ClusterFileLayout } from '../local/layout.ts';
+import { clusterFileLayoutOf, type ClusterFileLayout } from '#src/local/layout.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import { bringUpFirstHostNode, dataDirectoryForUpCommand } from '../machine/up-machine.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { chooseNodeHostingMode, NODE_HOSTING_MODES, requireLinux } from '../container/placement.ts';
 import { LOCAL_DEFAULTS_FILE, readLocalClusterDefaults, buildUpCommandFlags } from '../local/up-flags.ts';
 import {

@@ -4,7 +4,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
 import { isVolumeVerifyPending, type VolumeCopyMismatch, type VolumeView } from '#src/volumes/record.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 
 type Ask = (body?: object) => Promise<VolumesView>;
 

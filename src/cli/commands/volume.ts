@@ -8,10 +8,10 @@ import { DATA_BESIDE_CLAIM, LOSS_BESIDE_CLAIM } from '#src/health/answers/issue-
 import type { FileSystemRepairState } from '#src/node/storage/file-system-repair.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { formatTextTable } from '../help.ts';
-import { sendRequestToNode, readRequestCredentials, requestIfSupported } from '../local/admin.ts';
+import { sendRequestToNode, readRequestCredentials, requestIfSupported } from '#src/local/admin.ts';
 import { chooseCluster } from '../local/chosen-cluster.ts';
-import { readClusterTopology, type ClusterFileLayout, type ClusterTopology } from '../local/layout.ts';
-import { withUserInvocation } from '../self.ts';
+import { readClusterTopology, type ClusterFileLayout, type ClusterTopology } from '#src/local/layout.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, UsageError } from '../usage.ts';

@@ -19,8 +19,8 @@ import {
   type OpenedDataDirectory,
   openStoppedNodeDirectory,
 } from '../local/data-directory.ts';
-import { withUserInvocation } from '../self.ts';
-import { findNodeDataDirectory } from '../machine/default-data.ts';
+import { withUserInvocation } from '#src/local/self.ts';
+import { findNodeDataDirectory } from '#src/local/default-data.ts';
 import {
   readIntegerFlag,
   JSON_FLAG,

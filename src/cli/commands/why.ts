@@ -4,8 +4,8 @@
  */
 import type { CauseChainExplanation } from '#src/health/why/read-objects.ts';
 import { formatWhyCommandOutput } from '#src/health/why/print.ts';
-import { requestWithFailover } from '../local/admin.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { requestWithFailover } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
 import { readChoiceFlag, DATA_FLAG, readFlags, readTextFlag, UsageError, type FlagTable } from '../usage.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
 

@@ -11,7 +11,7 @@ import { PassThrough, Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
-import { clusterFileLayoutOf, readNodeContainerInfo } from '../local/layout.ts';
+import { clusterFileLayoutOf, readNodeContainerInfo } from '#src/local/layout.ts';
 import { connectToContainerEngine } from './engine.ts';
 import { startProgramInContainer } from './exec.ts';
 import { updateKubeconfigCredentials } from './kubeconfig.ts';

@@ -3,10 +3,10 @@ import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Fault } from '#src/base/fault.ts';
-import { type ClusterFileLayout, readNodeContainerInfo } from '../local/layout.ts';
-import { isPortListening } from '../local/preflight.ts';
+import { type ClusterFileLayout, readNodeContainerInfo } from '#src/local/layout.ts';
+import { isPortListening } from '#src/local/preflight.ts';
 import { claimCompileCacheDirectory } from '#src/host/compile-cache.js';
-import { AGENT_V8_FLAGS, readNodeLogTail, waitFor } from '../local/processes.ts';
+import { AGENT_V8_FLAGS, readNodeLogTail, waitFor } from '#src/local/processes.ts';
 
 const PROGRAM = fileURLToPath(new URL('./forwarder-process.ts', import.meta.url));
 const NAME = 'forwarder';

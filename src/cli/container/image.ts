@@ -12,7 +12,7 @@ import { drainProgressStream, pullImage } from '#src/drivers/docker/pull.ts';
 import { type TarEntry, streamTarArchive } from '#src/drivers/engines/tar.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { FIXED_NODE_VERSION, lacksSecurityFixes } from '#src/host/node-fixes.ts';
-import { currentBundleFolder, fileFingerprint, PROGRAM_ROOT } from '../bundles.ts';
+import { currentBundleFolder, fileFingerprint, PROGRAM_ROOT } from '#src/local/bundles.ts';
 import { showingProgress } from '../still-working.ts';
 import type { InspectedContainerEngine } from './engine.ts';
 import { copyFilesToContainer, execAndCaptureOutput, proxyEnvironment } from './exec.ts';

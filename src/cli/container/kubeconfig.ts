@@ -5,7 +5,7 @@ import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { parseKubeconfigAdmin, withKubeconfigCredentials } from '#src/host/kubeconfig-file.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { formatLocalKubeconfig } from '../local/cluster-naming.ts';
-import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 
 /**
  * Updates the user's kubeconfig. Only the credentials are replaced, because the user may have chosen a context or a

@@ -16,7 +16,7 @@ import { readSettingsFile } from '#src/host/user-files.ts';
 import { lastLogEntryIdOf, readStoppedNodeRaftLog, replayLogIntoStore } from '#src/node/recovery/stopped-node-data.ts';
 import { stopAllNodes } from '../commands/down.ts';
 import { type OpenedDataDirectory, openStoppedNodeDirectory, syncPath } from '../local/data-directory.ts';
-import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 import { nodeHasData } from '../local/rejoin.ts';
 import { printStatusLine } from '../local/start-lines.ts';
 import type { RestoredState } from '../machine/restored-node.ts';

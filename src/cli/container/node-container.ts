@@ -14,7 +14,7 @@ import { hasCapSysResource, RUNTIME_DRIVER_LABELS } from '#src/drivers/engines/s
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
 import { CONTAINER_ENGINE_FS_ROOT, NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
-import type { ClusterFileLayout, ClusterTopology, NodeContainerInfo } from '../local/layout.ts';
+import type { ClusterFileLayout, ClusterTopology, NodeContainerInfo } from '#src/local/layout.ts';
 import type { InspectedContainerEngine } from './engine.ts';
 import { copyFilesToContainer, execAndCaptureOutput } from './exec.ts';
 

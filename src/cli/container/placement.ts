@@ -1,7 +1,7 @@
 /** Decides whether the nodes of a new local cluster run on this machine or in a container. */
 import { Fault } from '#src/base/fault.ts';
-import type { ClusterTopology } from '../local/layout.ts';
-import { detectContainerEngine } from '../local/preflight.ts';
+import type { ClusterTopology } from '#src/local/layout.ts';
+import { detectContainerEngine } from '#src/local/preflight.ts';
 import { UsageError } from '../usage.ts';
 
 export const NODE_HOSTING_MODES = ['auto', 'machine', 'container'] as const;

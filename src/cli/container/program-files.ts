@@ -9,7 +9,12 @@ import { fileURLToPath } from 'node:url';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { buildCheckoutDashboard } from '#src/host/dashboard-files.ts';
-import { BUNDLE_CACHE_DIRECTORY, currentBundleFolder, PROGRAM_ROOT, RELEASE_BUNDLE_FOLDER } from '../bundles.ts';
+import {
+  BUNDLE_CACHE_DIRECTORY,
+  currentBundleFolder,
+  PROGRAM_ROOT,
+  RELEASE_BUNDLE_FOLDER,
+} from '#src/local/bundles.ts';
 import { quoteShellWord } from '../usage.ts';
 import { NODEJS_PATH_IN_IMAGE } from './machine-programs.ts';
 import { NODE_CONTAINER_TUNNEL_COMMAND } from './node-container.ts';

@@ -10,7 +10,7 @@ import { tarEntriesOfTree } from '#src/drivers/engines/tar.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { applyWithoutConsensus } from '#src/node/recovery/rebuild.ts';
 import { planRoutedAddresses } from '#src/node/recovery/routed-addresses.ts';
-import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 import { portsOfStoppedNodes, requireClusterPortsFree } from '../local/start-checks.ts';
 import { type RestoredState, writeRestoredNodeData } from '../machine/restored-node.ts';
 import { copyFilesToContainer } from './exec.ts';

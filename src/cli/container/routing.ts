@@ -1,8 +1,8 @@
 /** Finds the nodes' container in which a command line must run, and translates its paths for that container. */
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { NODE_CONTAINER_INFO_FILE } from '../local/layout.ts';
-import { findRunClusterDirectory } from '../machine/default-data.ts';
+import { NODE_CONTAINER_INFO_FILE } from '#src/local/layout.ts';
+import { findRunClusterDirectory } from '#src/local/default-data.ts';
 import { DATA_FLAG } from '../usage.ts';
 
 /** How a command's arguments name the cluster in whose container it runs. */

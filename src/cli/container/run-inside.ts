@@ -1,7 +1,7 @@
 /** Runs `kontiki` in the nodes' container, so that its output looks as if it ran on the host. */
 import { randomUUID } from 'node:crypto';
 import { StringDecoder } from 'node:string_decoder';
-import { CLUSTER_START_INVOCATION, INVOCATION_VARIABLES, KONTIKI_INVOCATION } from '../self.ts';
+import { CLUSTER_START_INVOCATION, INVOCATION_VARIABLES, KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { type ContainerExecOptions, execAndCaptureOutput, proxyEnvironment, startProgramInContainer } from './exec.ts';
 import type { NodeContainer } from './node-container.ts';
 

@@ -15,11 +15,11 @@ import {
   type ClusterTopology,
   type NodeContainerInfo,
   readNodeContainerInfo,
-} from '../local/layout.ts';
+} from '#src/local/layout.ts';
 import { abortOnInterrupt } from '../local/interruption.ts';
 import type { RunningCluster } from '../local/running-cluster.ts';
 import { printStatusLine } from '../local/start-lines.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import type { ParsedFlags } from '../usage.ts';
 import { stopContainerCluster } from '../commands/in-container.ts';
 import { connectToContainerEngine, type InspectedContainerEngine } from './engine.ts';

@@ -18,7 +18,7 @@ import { ExperimentCampaign } from '#src/lab/measurement/campaign.ts';
 import type { ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
 import type { ExperimentProvenance, ExperimentResults } from '#src/lab/measurement/results.ts';
 import { OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { readIntegerFlag, quoteShellWord, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { loadExperimentFile } from '#src/lab/real/file.ts';
 import { runCampaignOnWorkers } from '#src/lab/real/simulation/workers.ts';

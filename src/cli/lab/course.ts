@@ -7,7 +7,7 @@ import { prepareOutputFile } from '#src/host/output-file.ts';
 import { formatTextTable } from '../help.ts';
 import { resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
 import { readIntegerFlag, quoteShellWord, readFlags, readTextFlag, UsageError } from '../usage.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { COURSE_EXERCISES, type CourseExercise, type ExerciseCheckResult } from '#src/lab/real/exercises.ts';
 
 export const LAB_COURSE_FLAGS = {

@@ -8,7 +8,7 @@ import { writeOutputFile } from '#src/host/output-file.ts';
 import type { ControllerFinding } from '#src/lab/controllers/controllers.ts';
 import { CONTROLLER_FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
 import { presentFaultName } from '#src/lab/story/former-forms.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { UsageError, type ParsedFlags, quoteShellWord, readTextFlag } from '../usage.ts';
 import { readExperimentFileText } from '#src/lab/real/file.ts';
 

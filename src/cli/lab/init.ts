@@ -10,7 +10,7 @@ import {
   starterReconcilerExperiment,
   starterReconcilerMain,
 } from '#src/lab/exhaustive/starter.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { quoteShellWord, readFlags, UsageError } from '../usage.ts';
 
 const EXPERIMENTS = new URL('../../../cluster-config/experiments/', import.meta.url);

@@ -3,7 +3,7 @@
  * Read next: story.ts, controllers.ts, application/command.ts, measurement.ts; verdict-writer.ts (what they all print).
  */
 import { resolve } from 'node:path';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { runWithExitGuard } from '../sim/exit-guard.ts';
 import {
   type ParsedFlags,

@@ -51,7 +51,7 @@ import { refuseIdleFlags, warnOfIdleFlags } from './run-flags.ts';
 import { writeRunFinding } from './saved-finding.ts';
 import { VerdictWriter } from './verdict-writer.ts';
 import { runCampaignOnWorkers, shrinkFailingRunInWorker } from '#src/lab/real/simulation/workers.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { KONTIKI_VERSION } from '#src/node/version.ts';
 import { collectStoredRuns, type StoredRun, StoringCampaign } from '#src/lab/measurement/stored-runs.ts';
 import type { RunSource } from '#src/lab/measurement/worker-pool.ts';

@@ -2,7 +2,7 @@
 import { relative } from 'node:path';
 import type { Experiment } from '#src/lab/measurement/experiment.ts';
 import { BUILT_IN_CONSENSUS_CORE_NAME } from '#src/lab/real/simulation/cores.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { quoteShellWord } from '../usage.ts';
 
 export function adviseSearchOfCores({ variants }: Pick<Experiment, 'variants'>): string[] {

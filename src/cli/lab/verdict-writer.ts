@@ -6,7 +6,7 @@ import { verdictOfError } from '#src/lab/verdict/mistakes.ts';
 import { formatVerdict } from '#src/lab/verdict/text.ts';
 import { type LabVerdict, OUTCOME_EXIT_CODES, type VerdictOutcome, worstOutcome } from '#src/lab/verdict/verdict.ts';
 import { type CommandOutput, resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { type ParsedFlags, quoteShellWord, UsageError } from '../usage.ts';
 import { SPREAD_FLAGS } from './spread/flags.ts';
 

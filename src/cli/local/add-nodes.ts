@@ -10,7 +10,7 @@ import { formatLocalKubeconfig } from './cluster-naming.ts';
 import { listTopologyNodes, nodeHostingModeOf, resolveClusterTopology } from './cluster-shape.ts';
 import { writeClusterStoppedMarker } from './down-notice.ts';
 import { readCommonSettings, writeMissingSettings } from './first-start.ts';
-import { type ClusterFileLayout, type ClusterTopology, readNodeContainerInfo } from './layout.ts';
+import { type ClusterFileLayout, type ClusterTopology, readNodeContainerInfo } from '#src/local/layout.ts';
 import { portsOfStoppedNodes, requireClusterPortsFree } from './start-checks.ts';
 import { printStatusLine } from './start-lines.ts';
 import { type LocalClusterDefaults, NODE_COUNT_RANGE } from './up-flags.ts';

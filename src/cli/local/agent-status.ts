@@ -9,8 +9,8 @@ import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
 import { nodeStartAdvice } from '../machine/machine.ts';
-import { withUserInvocation } from '../self.ts';
-import { processStartTimeOf } from './processes.ts';
+import { withUserInvocation } from '#src/local/self.ts';
+import { processStartTimeOf } from '#src/local/processes.ts';
 
 export interface AgentStatusFile extends AgentStatus {
   pid: number;

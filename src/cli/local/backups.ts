@@ -22,10 +22,10 @@ import { volumeStatesOf } from '#src/backups/volume-status.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import { KONTIKI_INVOCATION, withUserInvocation } from '../self.ts';
+import { KONTIKI_INVOCATION, withUserInvocation } from '#src/local/self.ts';
 import { quoteShellWord } from '../usage.ts';
-import { readRequestCredentials, sendRequestToNode } from './admin.ts';
-import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
+import { readRequestCredentials, sendRequestToNode } from '#src/local/admin.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 
 export const BACKUP_STATUS_PATH = `/api/v1/namespaces/${CLUSTER_SETTINGS_NAMESPACE}/configmaps/${BACKUP_STATUS_CONFIG_MAP}`;
 const ANSWER_MS_MAX = 3000;

@@ -3,7 +3,7 @@ import { accessSync, constants, existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import { DATA_FLAG, type ParsedFlags, readTextFlag } from '../usage.ts';
-import { type ClusterFileLayout, clusterFileLayoutOf } from './layout.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf } from '#src/local/layout.ts';
 import { readKubeconfigCredentials } from './user-kubeconfig.ts';
 
 /**

@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readdirSync, readlinkSync, realpathSync, rmSync,
 import { homedir, userInfo } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { readLocalClusterName } from '#src/host/local-cluster-name.ts';
-import { LOCAL_CLUSTER_DIRECTORY } from '../machine/default-data.ts';
+import { LOCAL_CLUSTER_DIRECTORY } from '#src/local/default-data.ts';
 
 export interface ListedCluster {
   name: string;

@@ -4,14 +4,16 @@ import { DEFAULT_CLUSTER_NAME, formatKubeconfigText } from '#src/cluster/kubecon
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 import type { KubeconfigAdminCredentials } from '#src/host/kubeconfig-file.ts';
 import { readLocalClusterName } from '#src/host/local-cluster-name.ts';
-import { LOCAL_CLUSTER_DIRECTORY } from '../machine/default-data.ts';
+import { LOCAL_CLUSTER_DIRECTORY } from '#src/local/default-data.ts';
 import { type ParsedFlags, UsageError } from '../usage.ts';
 import { findLocalClusters, holdsLocalCluster, type ListedCluster } from './cluster-list.ts';
-import { type ClusterFileLayout, clusterFileLayoutOf, type ClusterTopology, readClusterTopology } from './layout.ts';
-import { isPortListening } from './preflight.ts';
-
-/** Set by `kontiki run` and by experiments, whose clusters have the default name and are not listed. */
-export const THROWAWAY_CLUSTER_ENV = { KONTIKI_THROWAWAY: '1' } as const;
+import {
+  type ClusterFileLayout,
+  clusterFileLayoutOf,
+  type ClusterTopology,
+  readClusterTopology,
+} from '#src/local/layout.ts';
+import { isPortListening } from '#src/local/preflight.ts';
 
 const NAME_CHARS_MAX = 40;
 /** The contexts of the default cluster's nodes are `kontiki-n1` and so on. A kubeconfig reads the other words as no text. */

@@ -19,9 +19,9 @@ import {
   type ClusterFileLayout,
   type ClusterTopology,
   type TopologyNode,
-} from './layout.ts';
+} from '#src/local/layout.ts';
 import { basePortsOfOtherClusters, readClusterNameFlag } from './cluster-naming.ts';
-import { findNextFreeBasePort, findRandomFreeBasePort } from './preflight.ts';
+import { findNextFreeBasePort, findRandomFreeBasePort } from '#src/local/preflight.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import type { NodeHostingMode } from '../container/placement.ts';
 import {

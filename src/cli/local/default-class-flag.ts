@@ -3,8 +3,8 @@ import { isDefaultStorageClass } from '#src/api/default-class.ts';
 import type { StorageClass } from '#src/api/objects/storage.ts';
 import { BETA_DEFAULT_CLASS_ANNOTATION, DEFAULT_STORAGE_CLASS_ANNOTATION } from '#src/api/well-known.ts';
 import { type ParsedFlags, readChoiceFlag, UsageError } from '../usage.ts';
-import { requestWithFailover } from './admin.ts';
-import { type ClusterFileLayout, readClusterTopology } from './layout.ts';
+import { requestWithFailover } from '#src/local/admin.ts';
+import { type ClusterFileLayout, readClusterTopology } from '#src/local/layout.ts';
 import { printStatusLine } from './start-lines.ts';
 import { DEFAULT_CLASS_CHOICES } from './up-flags.ts';
 

@@ -3,7 +3,7 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
-import type { ClusterFileLayout } from './layout.ts';
+import type { ClusterFileLayout } from '#src/local/layout.ts';
 
 /** The file that every `kontiki down` writes. It is hidden because it is not part of the cluster's data. */
 const NOTE = '.down';

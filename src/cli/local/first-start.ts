@@ -13,8 +13,8 @@ import { readSettingsFile } from '#src/host/user-files.ts';
 import type { NodeConfig, NodeTimingSettings } from '#src/node/settings/config.ts';
 import type { TelemetrySettings } from '#src/telemetry/settings.ts';
 import { formatLocalKubeconfig } from './cluster-naming.ts';
-import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
-import { readNodeLogTail, runningNodePid, spawnServer, waitFor } from './processes.ts';
+import type { ClusterFileLayout, ClusterTopology, TopologyNode } from '#src/local/layout.ts';
+import { readNodeLogTail, runningNodePid, spawnServer, waitFor } from '#src/local/processes.ts';
 import { nodeHasData } from './rejoin.ts';
 
 /**

@@ -5,7 +5,7 @@
 import { formatNodeProblem } from '#src/base/problems.ts';
 import { isLeaderOrAlarmProblem, type HealthReport } from '#src/health/health.ts';
 import type { SelfTest } from '#src/health/self-tests.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { showingProgress } from '../still-working.ts';
 
 /**

@@ -22,7 +22,7 @@ import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp } from '#src/volumes/process/device.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { acquireDirectoryLock } from './directory-lock.ts';
-import type { ClusterTopology } from './layout.ts';
+import type { ClusterTopology } from '#src/local/layout.ts';
 
 export interface StoppedNode {
   /** The node's data directory, from which its name is read. */

@@ -5,13 +5,13 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { findRunClusterDirectory } from '../machine/default-data.ts';
+import { findRunClusterDirectory } from '#src/local/default-data.ts';
 import { promptForConfirmation } from '../prompt.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { DATA_FLAG, quoteShellWord, UsageError } from '../usage.ts';
 import { describeLocalCluster, findLocalClusters, holdsLocalCluster, type ListedCluster } from './cluster-list.ts';
 import { listKubectlConfigFiles } from './kubectl-config.ts';
-import { clusterFileLayoutOf } from './layout.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { type KubeconfigCredentials, readKubeconfigCredentials } from './user-kubeconfig.ts';
 
 /** Faults: UsageError if no cluster or several have the name. */

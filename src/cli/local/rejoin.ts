@@ -9,9 +9,9 @@ import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { type NodeTimingSettings, parseNodeTimingSettings } from '#src/node/settings/config.ts';
-import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
-import { runningNodePid } from './processes.ts';
-import { readAdminCredentials, sendRequestToNode } from './admin.ts';
+import type { ClusterFileLayout, ClusterTopology, TopologyNode } from '#src/local/layout.ts';
+import { runningNodePid } from '#src/local/processes.ts';
+import { readAdminCredentials, sendRequestToNode } from '#src/local/admin.ts';
 
 const TOKEN_TIMEOUT_MS = 10_000;
 

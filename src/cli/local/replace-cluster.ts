@@ -10,9 +10,14 @@ import {
   requireUsableAddressRanges,
 } from './range-flags.ts';
 import { stopAllNodes } from '../commands/down.ts';
-import { runningNodePid } from './processes.ts';
+import { runningNodePid } from '#src/local/processes.ts';
 import { type ParsedFlags, UsageError } from '../usage.ts';
-import { readNodeContainerInfo, readLocalTopology, type ClusterFileLayout, type ClusterTopology } from './layout.ts';
+import {
+  readNodeContainerInfo,
+  readLocalTopology,
+  type ClusterFileLayout,
+  type ClusterTopology,
+} from '#src/local/layout.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import type { NodeHostingMode } from '../container/placement.ts';
 import { subnetsOfHost } from '#src/drivers/dataplane/routed.ts';

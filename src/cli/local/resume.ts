@@ -10,9 +10,9 @@ import { chooseNodeHostingMode, type NodeHostingMode } from '../container/placem
 import { editNodeSettingsFile } from '../machine/settings-file.ts';
 import { dataFlagSuffix, type ParsedFlags, UsageError } from '../usage.ts';
 import { nodeHostingModeOf, topologyFromFlags } from './cluster-shape.ts';
-import { type ClusterFileLayout, type ClusterTopology, readLocalTopology } from './layout.ts';
-import { detectContainerEngine } from './preflight.ts';
-import { runningNodePid } from './processes.ts';
+import { type ClusterFileLayout, type ClusterTopology, readLocalTopology } from '#src/local/layout.ts';
+import { detectContainerEngine } from '#src/local/preflight.ts';
+import { runningNodePid } from '#src/local/processes.ts';
 import { nodeHasData } from './rejoin.ts';
 import { requireSuitableContainerEngine } from './start-checks.ts';
 import type { LocalClusterDefaults } from './up-flags.ts';

@@ -2,10 +2,10 @@
 import { HOST_FILE_ACCESS, WITHOUT_ENGINE } from '#src/base/process-runtime.ts';
 import { keptProcessConfinement, keptRuntimeKind } from '#src/drivers/runtime.ts';
 import { howToGetDocker } from '#src/host/docker-advice.ts';
-import { CLUSTER_START_INVOCATION, withUserInvocation } from '../self.ts';
+import { CLUSTER_START_INVOCATION, withUserInvocation } from '#src/local/self.ts';
 import { dataFlagSuffix } from '../usage.ts';
-import type { ClusterTopology } from './layout.ts';
-import type { DetectedContainerEngine } from './preflight.ts';
+import type { ClusterTopology } from '#src/local/layout.ts';
+import type { DetectedContainerEngine } from '#src/local/preflight.ts';
 import { printStatusLine } from './start-lines.ts';
 
 interface StartedNodes {

@@ -1,15 +1,15 @@
 /** Checks what a local cluster needs before its nodes start: a container engine that responds, and free ports. */
 import { Fault } from '#src/base/fault.ts';
 import { howToGetDocker } from '#src/host/docker-advice.ts';
-import { runningNodePid } from './processes.ts';
-import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
+import { runningNodePid } from '#src/local/processes.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 import {
   detectContainerEngine,
   type DetectedContainerEngine,
   describeDiskSync,
   findNextFreeBasePort,
   requireFreePorts,
-} from './preflight.ts';
+} from '#src/local/preflight.ts';
 import { printStatusLine } from './start-lines.ts';
 import { FIRST_PORT_RANGE } from './up-flags.ts';
 import { listLocalClusterPorts } from './cluster-shape.ts';

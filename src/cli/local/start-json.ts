@@ -1,7 +1,7 @@
 /** `up --json`: one line of JSON on the standard output when the cluster is ready, for the script that has started it. */
 import { DEFAULT_CLUSTER_NAME } from '#src/cluster/kubeconfig.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
-import { type ClusterFileLayout, nodeApiUrl, readClusterTopology } from './layout.ts';
+import { type ClusterFileLayout, nodeApiUrl, readClusterTopology } from '#src/local/layout.ts';
 
 /**
  * Redirects all other output to stderr, including that of `up` in a container. Returns the function that prints the

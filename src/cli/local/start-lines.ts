@@ -3,11 +3,11 @@ import { resolve } from 'node:path';
 import { DEFAULT_CLUSTER_NAME } from '#src/cluster/kubeconfig.ts';
 import { readLocalClusterName } from '#src/host/local-cluster-name.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
-import { CHECKOUT_COMMAND_FOLDER, KONTIKI_INVOCATION, programFilePath } from '../self.ts';
+import { CHECKOUT_COMMAND_FOLDER, KONTIKI_INVOCATION, programFilePath } from '#src/local/self.ts';
 import { DATA_FLAG, quoteShellWord } from '../usage.ts';
-import { hasKubectl, HOW_TO_GET_KUBECTL } from './kubectl.ts';
-import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
-import { isPortListening } from './preflight.ts';
+import { hasKubectl, HOW_TO_GET_KUBECTL } from '#src/local/kubectl.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
+import { isPortListening } from '#src/local/preflight.ts';
 
 export function printStatusLine(mark: string, name: string, text: string): void {
   console.log(`  ${mark} ${name.padEnd(11)} ${text}`);

@@ -6,7 +6,7 @@ import { isNonEmptyFile, createGitIgnoredDirectory } from '#src/host/cluster-fil
 import { addressRangeSettingsOnHost } from './range-flags.ts';
 import { areAllNodesLocal, nodeHasData, configureEmptyNodeToJoin, readLeaderTimings } from './rejoin.ts';
 import { NODE_STOP_GRACE_MS, stopAllNodes } from '../commands/down.ts';
-import { readNodeLogTail, runningNodePid, spawnServer, stopNodeProcess, waitFor } from './processes.ts';
+import { readNodeLogTail, runningNodePid, spawnServer, stopNodeProcess, waitFor } from '#src/local/processes.ts';
 import {
   type CommonNodeSettings,
   NODE_READY_DEADLINE_MS,
@@ -15,8 +15,8 @@ import {
   writeMissingSettings,
 } from './first-start.ts';
 import { dataFlagSuffix, type ParsedFlags } from '../usage.ts';
-import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
-import { withUserInvocation } from '../self.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { showingProgress } from '../still-working.ts';
 import { fetchClusterStatus, removedNodeMessage, type ClusterStatus } from '../commands/status.ts';
 import { printRuntimes } from './runtime-lines.ts';

@@ -7,7 +7,7 @@ import { fetchHttpBuffered, fetchHttpStreamed } from '#src/drivers/http/client.t
 import type { HttpOpenOptions, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { DATA_FLAG, readTextFlag, type ParsedFlags } from '../usage.ts';
-import { clusterFileLayoutOf } from './layout.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { readKubeconfigText } from '#src/host/locked-kubeconfig.ts';
 
 const TIMEOUT_MS = 10_000;

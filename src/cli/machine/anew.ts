@@ -10,7 +10,7 @@ import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { pathExistsOrThrow, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import { AWAITS_JOIN_FILE, MAY_BOOTSTRAP_FILE } from '#src/node/membership/founding.ts';
-import type { ClusterFileLayout } from '../local/layout.ts';
+import type { ClusterFileLayout } from '#src/local/layout.ts';
 import { quoteShellWord } from '../usage.ts';
 import { NODE_IDENTITY_FILE } from './machine.ts';
 import { editNodeSettingsFile, removeJoinTokenFromSettings } from './settings-file.ts';

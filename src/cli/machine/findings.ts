@@ -1,7 +1,7 @@
 /** Formats the results of diagnostic checks for users: what was measured, what it means, and how to fix it. */
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { formatMemberList } from '#src/cluster/voters.ts';
-import { withUserInvocation } from '../self.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 
 const MARKS = { ok: '✔', warning: '!', error: '✘', unknown: '?' };
 

@@ -9,15 +9,15 @@ import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { controlSystemdUnit, hasSystemd, readSystemdUnitState, reloadSystemdUnits } from '#src/host/supervisor.ts';
-import { PROGRAM_ROOT } from '../bundles.ts';
-import { GLIBC_MALLOC_SETTINGS, PROGRAM_ENTRY_PATH, SERVER_V8_FLAGS } from '../local/processes.ts';
+import { PROGRAM_ROOT } from '#src/local/bundles.ts';
+import { GLIBC_MALLOC_SETTINGS, PROGRAM_ENTRY_PATH, SERVER_V8_FLAGS } from '#src/local/processes.ts';
 import {
   installedSystemdUnits,
   isSamePath,
   isSystemdOff,
   SYSTEMD_ADMIN_UNIT_FOLDER,
   systemdUnitsOfDirectory,
-} from './installed-units.ts';
+} from '#src/local/installed-units.ts';
 import { hasNodeIdentity } from './machine.ts';
 import { backgroundSupervisor, findSupervisor, type Supervisor, systemdSupervisor } from './supervisor.ts';
 import {
@@ -31,7 +31,7 @@ import {
   SYSTEMD_UNIT_NAME,
   systemdDataDirectoryDropIn,
   type SystemdUnitOptions,
-} from './unit.ts';
+} from '#src/local/unit.ts';
 
 export const INSTALLED_COMMAND_PATH = '/usr/local/bin/kontiki';
 const UNIT_FILE = join(SYSTEMD_ADMIN_UNIT_FOLDER, SYSTEMD_UNIT_NAME);

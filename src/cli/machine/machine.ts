@@ -3,15 +3,15 @@
  * joins one. Where possible, systemd runs the node, with its settings in /etc/kontiki. Otherwise the node is a
  * background process, and its data directory also holds its settings and its log. Either way, a later start needs no
  * flags.
- * Read next: supervisor.ts, first-start.ts, start.ts, default-data.ts (how commands find the node).
+ * Read next: supervisor.ts, first-start.ts, start.ts, src/local/default-data.ts (how commands find the node).
  */
 import { join } from 'node:path';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
-import { clusterFileLayoutOf, type ClusterFileLayout } from '../local/layout.ts';
+import { clusterFileLayoutOf, type ClusterFileLayout } from '#src/local/layout.ts';
 import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
-import { systemdUnitsOfDirectory } from './installed-units.ts';
+import { systemdUnitsOfDirectory } from '#src/local/installed-units.ts';
 import type { NodeSettingsFile } from './preflight.ts';
 
 export const SUPERVISOR_STOP_GRACE_MS = 20_000;

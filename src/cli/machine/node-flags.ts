@@ -13,10 +13,10 @@ import {
   readTextFlag,
   UsageError,
 } from '../usage.ts';
-import { findNodeDataDirectory, LOCAL_CLUSTER_DIRECTORY } from './default-data.ts';
+import { findNodeDataDirectory, LOCAL_CLUSTER_DIRECTORY } from '#src/local/default-data.ts';
 import { noSystemdUnitReason, type SupervisorPreferences } from './install.ts';
 import type { NodeSettingsFile } from './preflight.ts';
-import { INSTALLED_DATA_DIRECTORY } from './unit.ts';
+import { INSTALLED_DATA_DIRECTORY } from '#src/local/unit.ts';
 
 export const NEW_NODE_FLAGS = {
   data: {

@@ -1,7 +1,7 @@
 /**
  * The sole owner of a node's process: its systemd unit, or else the background process that `up --host` and `join`
  * start. Commands start and stop the node, and find its settings, only through this interface.
- * Read next: installed-units.ts (how the unit is found), install.ts (how a node gets one), start.ts.
+ * Read next: src/local/installed-units.ts (how the unit is found), install.ts (how a node gets one), start.ts.
  */
 import { readFileSync, readlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -16,8 +16,8 @@ import {
 } from '#src/host/supervisor.ts';
 import { acquireDirectoryLock } from '../local/directory-lock.ts';
 import { requireNodeProcessRunning } from '../local/first-start.ts';
-import { processStartTimeOf, readNodeLogTail, spawnServer, stopNodeProcess } from '../local/processes.ts';
-import { findFlagValue, systemdUnitsOfDirectory } from './installed-units.ts';
+import { processStartTimeOf, readNodeLogTail, spawnServer, stopNodeProcess } from '#src/local/processes.ts';
+import { findFlagValue, systemdUnitsOfDirectory } from '#src/local/installed-units.ts';
 import { backgroundNodeLayout, hasBackgroundNode, SUPERVISOR_STOP_GRACE_MS } from './machine.ts';
 
 const LOG_LINES = 5;

@@ -4,10 +4,10 @@
  */
 import { parsePeersFlag } from '../commands/node-settings.ts';
 import { applyDefaultClassFlag, requireDefaultClassUsable } from '../local/default-class-flag.ts';
-import { clusterFileLayoutOf } from '../local/layout.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { addressRangeSettingsOnHost } from '../local/range-flags.ts';
 import { readHostFlag, type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
-import { LOCAL_CLUSTER_DIRECTORY } from './default-data.ts';
+import { LOCAL_CLUSTER_DIRECTORY } from '#src/local/default-data.ts';
 import { startNewNode } from './first-start.ts';
 import { buildFirstNodeSettings, hasNodeIdentity, hasSupervisor } from './machine.ts';
 import { startNodeAtAddress } from './moved.ts';

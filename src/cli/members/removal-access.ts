@@ -7,9 +7,9 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { ClientCertificateView } from '#src/cluster/access.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { KubeconfigAdminCredentials } from '#src/host/kubeconfig-file.ts';
-import { readAdminCredentials, requestWithFailover } from '../local/admin.ts';
-import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
-import { waitFor } from '../local/processes.ts';
+import { readAdminCredentials, requestWithFailover } from '#src/local/admin.ts';
+import { type ClusterFileLayout, readClusterTopology } from '#src/local/layout.ts';
+import { waitFor } from '#src/local/processes.ts';
 
 export const ACCESS_PATH = '/cluster/v1/access';
 const TIMEOUT_MS = 15_000;

@@ -15,8 +15,8 @@ import type { JoinTokenView } from '#src/cluster/tokens.ts';
 import type { EncryptionReport } from '#src/server/registry/encryption/orders.ts';
 import { promptForConfirmation } from '../prompt.ts';
 import { formatTextTable } from '../help.ts';
-import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
-import { withUserInvocation } from '../self.ts';
+import { type ClusterFileLayout, readClusterTopology } from '#src/local/layout.ts';
+import { withUserInvocation } from '#src/local/self.ts';
 import { UsageError } from '../usage.ts';
 import {
   ACCESS_PATH,

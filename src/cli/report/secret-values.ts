@@ -5,8 +5,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { SERVICE_ACCOUNT_TOKEN_TYPE } from '#src/api/well-known.ts';
-import { requestWithFailover } from '../local/admin.ts';
-import { readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
+import { requestWithFailover } from '#src/local/admin.ts';
+import { readClusterTopology, type ClusterFileLayout } from '#src/local/layout.ts';
 
 const KEY_FILES = ['pki.json', 'admin.json', 'birth.json', 'join-token', 'kubeconfig'];
 /** Matches keys and tokens in hex or base64, and the lines of PEM blocks. */

@@ -6,8 +6,8 @@
  */
 import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { processStartTimeOf } from '../local/processes.ts';
-import { MARK } from './launch.cjs';
+import { processStartTimeOf } from '#src/local/processes.ts';
+import { MARK } from '#src/local/launch.cjs';
 import { processSessionIdOf, readProcFile } from './proc-files.ts';
 
 /** The time between SIGTERM and SIGKILL. */

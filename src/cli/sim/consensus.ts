@@ -6,7 +6,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { SeedEvidence } from '#src/lab/simulated/seed-evidence.ts';
 import { shrinkConsensusCase } from '#src/sim/consensus/shrink.ts';
 import { runConsensusCase } from '#src/lab/real/simulation/consensus-case.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { resolveOutputFlags } from '../output-flags.ts';
 import { type ParsedFlags, quoteShellWord, UsageError } from '../usage.ts';
 import type { PrintLine, SimResult } from './sim-verdict.ts';

@@ -21,7 +21,7 @@ import {
   type SimWorldSearchStats,
 } from '#src/search/search.ts';
 import type { SearchableSimWorld, SimCounterexample } from '#src/search/world.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import {
   readChoiceFlag,
   readIntegerFlag,

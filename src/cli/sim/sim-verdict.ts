@@ -2,7 +2,7 @@
 import type { SimEvidence } from '#src/lab/simulated/seed-evidence.ts';
 import { decideVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
 import { type ExperimentReport, VerdictWriter, wordsOfRun } from '../lab/verdict-writer.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { type ParsedFlags, quoteShellWord } from '../usage.ts';
 
 export interface SimResult extends Pick<ExperimentReport, 'json' | 'saved'> {

@@ -15,7 +15,7 @@ import { isPlantedSiteBug, PLANTED_SITE_BUGS } from '#src/sim/sites/planted-bugs
 import { type MultiSiteSimResult, runMultiSiteSimulation } from '#src/sim/sites/run.ts';
 import { missedCoverageMarks } from '#src/sim/state-checks.ts';
 import { VERDICT_FLAGS } from '../lab/verdict-writer.ts';
-import { KONTIKI_INVOCATION } from '../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { readChoiceFlag, readIntegerFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { runConsensusCase } from '#src/lab/real/simulation/consensus-case.ts';
 import { replayConsensusCaseFile, runConsensusSimulation, shrinkFirstFailingSeed } from './consensus.ts';

@@ -11,10 +11,10 @@ import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { removePodsParentSettings } from '#src/drivers/pods-cgroup/parent.ts';
 import { controlSystemdUnit, reloadSystemdUnits } from '#src/host/supervisor.ts';
 import { listMountPoints } from '#src/volumes/process/device.ts';
-import { PROGRAM_ROOT } from '../bundles.ts';
-import { detectContainerEngine } from '../local/preflight.ts';
+import { PROGRAM_ROOT } from '#src/local/bundles.ts';
+import { detectContainerEngine } from '#src/local/preflight.ts';
 import { MEMBERSHIP_FILES } from '../machine/anew.ts';
-import { findNodeDataDirectory } from '../machine/default-data.ts';
+import { findNodeDataDirectory } from '#src/local/default-data.ts';
 import { INSTALLED_COMMAND_PATH } from '../machine/install.ts';
 import {
   installedSystemdUnits,
@@ -22,14 +22,14 @@ import {
   isSystemdOff,
   SYSTEMD_ADMIN_UNIT_FOLDER,
   unitHasConfiguredNode,
-} from '../machine/installed-units.ts';
+} from '#src/local/installed-units.ts';
 import {
   DEBIAN_COMMAND_PATH,
   DEBIAN_PROGRAM_DIRECTORY,
   INSTALLED_DATA_DIRECTORY,
   INSTALLED_SETTINGS_PATH,
   SYSTEMD_UNIT_NAME,
-} from '../machine/unit.ts';
+} from '#src/local/unit.ts';
 
 export interface UninstallItem {
   kind: 'unit' | 'data' | 'settings' | 'engine' | 'program';

@@ -15,10 +15,10 @@ import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { describeVolumeLossIfNodeLeaves } from '#src/volumes/records/reports.ts';
-import { getIfExists, requestWithFailover } from '../local/admin.ts';
+import { getIfExists, requestWithFailover } from '#src/local/admin.ts';
 import { BACKUP_STATUS_PATH } from '../local/backups.ts';
-import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
-import { fetchClusterStatusView } from '../local/view.ts';
+import { type ClusterFileLayout, readClusterTopology } from '#src/local/layout.ts';
+import { fetchClusterStatusView } from '#src/local/view.ts';
 import { readNodeIdentityFile } from '../machine/anew.ts';
 import { hasNodeIdentity } from '../machine/machine.ts';
 

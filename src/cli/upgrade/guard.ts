@@ -6,10 +6,10 @@
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
-import { readAdminCredentials, requestWithFailover, sendRequestToNode } from '../local/admin.ts';
+import { readAdminCredentials, requestWithFailover, sendRequestToNode } from '#src/local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
-import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
-import { processStartTimeOf, waitFor } from '../local/processes.ts';
+import { type ClusterFileLayout, readClusterTopology } from '#src/local/layout.ts';
+import { processStartTimeOf, waitFor } from '#src/local/processes.ts';
 import { fetchRestartSafety, type RestartSafety } from './health.ts';
 
 const TRANSFER_MS = 20_000;

@@ -5,8 +5,8 @@
 import { describeCurrentFaultTolerance, tolerableVoterLosses } from '#src/cluster/survival.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import { describeVoterProblems } from '#src/health/overview.ts';
-import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
-import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
+import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
+import { type ClusterStatusView, fetchClusterStatusView } from '#src/local/view.ts';
 
 export interface RestartSafety {
   /** The reason why no node should be restarted now, or undefined if one may be. */

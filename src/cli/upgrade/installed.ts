@@ -16,7 +16,7 @@ import {
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { DEBIAN_COMMAND_PATH, DEBIAN_PROGRAM_DIRECTORY } from '../machine/unit.ts';
+import { DEBIAN_COMMAND_PATH, DEBIAN_PROGRAM_DIRECTORY } from '#src/local/unit.ts';
 import type { ReleaseFile } from './release-file.ts';
 
 const INSTALL_MS = 300_000;

@@ -9,7 +9,7 @@
 
 /**
  * The size of a shared buffer. From 128 KiB on, glibc returns freed memory to the system (`GLIBC_MALLOC_SETTINGS` in
- * cli/local/processes.ts).
+ * local/processes.ts).
  */
 export const SLAB_BYTES = 128 * 1024;
 /** Values longer than this get their own buffer. */

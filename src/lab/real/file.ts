@@ -19,7 +19,7 @@ import type { StoryFiles } from '#src/lab/story/read-manifests.ts';
 import { readMeasuredStory } from '#src/lab/story/read.ts';
 import { SITE_FAULTS } from '#src/sim/sites/site-faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { UsageError } from '#src/cli/usage.ts';
+import { UsageError } from '#src/local/usage-error.ts';
 import { isCourseProgramName } from '#src/lab/simulated/course-programs.ts';
 import { decodeText } from '#src/base/text.ts';
 import { readTextFile, manifestFilesIn } from '#src/host/user-files.ts';

@@ -2,8 +2,8 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { HOW_TO_GET_KUBECTL } from '#src/cli/local/kubectl.ts';
-import { UsageError } from '#src/cli/usage.ts';
+import { HOW_TO_GET_KUBECTL } from '#src/local/kubectl.ts';
+import { UsageError } from '#src/local/usage-error.ts';
 
 const FILE_NAMES = ['kustomization.yaml', 'kustomization.yml', 'Kustomization'];
 const BUILDERS = [

@@ -6,7 +6,7 @@ import { isDemoImage } from '#src/base/demo-image.ts';
 import { isProgramExecutable } from '#src/drivers/process/files.ts';
 import { HOST_PROCESS_PATH } from '#src/drivers/process/launch.ts';
 import { howToGetDocker } from '#src/host/docker-advice.ts';
-import { detectContainerEngine } from '#src/cli/local/preflight.ts';
+import { detectContainerEngine } from '#src/local/preflight.ts';
 
 interface Container {
   image: string;

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { COMMANDS } from '#src/cli/command-table.ts';
 import { containerClusterOf, type ContainerRouting, rewriteArgsForContainer } from '#src/cli/container/routing.ts';
 import { replaceWithHostPaths } from '#src/cli/container/run-inside.ts';
-import { clusterFileLayoutOf, readClusterTopology, readLocalTopology } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf, readClusterTopology, readLocalTopology } from '#src/local/layout.ts';
 
 const SHAPE = { version: 1, sharedPort: 6443, runtime: 'auto', nodes: [{ name: 'n1', apiPort: 6444, peerPort: 7444 }] };
 

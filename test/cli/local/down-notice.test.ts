@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { waitForClusterDown, writeClusterStoppedMarker } from '#src/cli/local/down-notice.ts';
-import { clusterFileLayoutOf, type ClusterFileLayout } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf, type ClusterFileLayout } from '#src/local/layout.ts';
 
 function clusterIn(t: ExecutionContext): ClusterFileLayout {
   const layout = clusterFileLayoutOf(mkdtempSync(join(tmpdir(), 'kt-ended-')));

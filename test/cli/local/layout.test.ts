@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { clusterFileLayoutOf, readClusterTopology, readLocalTopology } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf, readClusterTopology, readLocalTopology } from '#src/local/layout.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kt-layout-'));
 const layout = clusterFileLayoutOf(directory);

@@ -1,7 +1,7 @@
 /** Tests the advice that commands give when no node answers. */
 import test from 'ava';
-import { noNodeRespondsFault } from '#src/cli/local/admin.ts';
-import { clusterFileLayoutOf, type ClusterTopology } from '#src/cli/local/layout.ts';
+import { noNodeRespondsFault } from '#src/local/admin.ts';
+import { clusterFileLayoutOf, type ClusterTopology } from '#src/local/layout.ts';
 
 test("the advice to start a stopped server names the user's data directory", (t) => {
   const nodes = [{ name: 'a', apiPort: 6443, peerPort: 6444 }];

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { measureDiskSyncP99Ms, findNextFreeBasePort, requireFreePorts } from '#src/cli/local/preflight.ts';
+import { measureDiskSyncP99Ms, findNextFreeBasePort, requireFreePorts } from '#src/local/preflight.ts';
 import { needs } from '#test/support/needs.ts';
 
 const FULL = '/dev/full';

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
-import { readNodeLogTail, runningNodePid } from '#src/cli/local/processes.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
+import { readNodeLogTail, runningNodePid } from '#src/local/processes.ts';
 import { parseUnitFromCgroups, withJournalPriority } from '#src/host/supervisor.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kt-processes-'));

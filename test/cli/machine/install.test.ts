@@ -1,7 +1,7 @@
 /** Tests of what an installed node needs from systemd and SELinux. */
 import test from 'ava';
 import { requireExecutableBySystemd } from '#src/cli/machine/install.ts';
-import { DEBIAN_SYSTEMD_UNIT } from '#src/cli/machine/unit.ts';
+import { DEBIAN_SYSTEMD_UNIT } from '#src/local/unit.ts';
 import { POD_SHUTDOWN_TOTAL_MS_MAX } from '#src/kubelet/shutdown.ts';
 
 test('the unit outlasts the hand-over, outlives Guaranteed Pods, starts Docker and stops before a VPN', (t) => {

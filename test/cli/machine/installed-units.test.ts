@@ -7,12 +7,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { noSystemdUnitReason, updateEnvironmentFile } from '#src/cli/machine/install.ts';
-import {
-  findNodeSystemdUnits,
-  type InstalledSystemdUnit,
-  unitHasConfiguredNode,
-} from '#src/cli/machine/installed-units.ts';
-import { DEBIAN_SYSTEMD_UNIT, formatSystemdUnit, systemdDataDirectoryDropIn } from '#src/cli/machine/unit.ts';
+import { findNodeSystemdUnits, type InstalledSystemdUnit, unitHasConfiguredNode } from '#src/local/installed-units.ts';
+import { DEBIAN_SYSTEMD_UNIT, formatSystemdUnit, systemdDataDirectoryDropIn } from '#src/local/unit.ts';
 
 function folderWith(t: ExecutionContext, files: Record<string, string>): string {
   const root = mkdtempSync(join(tmpdir(), 'kt-units-'));

@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { assessUninstallRisks, uninstallBackupRisk, uninstallQuorumRisk } from '#src/cli/uninstall/risks.ts';
 
 /** In each row `a` is the leader, and `b` is being uninstalled. */

@@ -1,6 +1,6 @@
 /** Tests that no missing answer lets `kontiki upgrade` restart a server. */
 import test from 'ava';
-import type { ClusterFileLayout } from '#src/cli/local/layout.ts';
+import type { ClusterFileLayout } from '#src/local/layout.ts';
 import { prepareServerRestart, type UpgradeGuard, waitForOwnNode } from '#src/cli/upgrade/guard.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { NO_ANSWER, startScriptedMachine, STATUS, statusOfA } from '../scripted-machine.ts';

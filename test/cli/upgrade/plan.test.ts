@@ -1,6 +1,6 @@
 /** Tests the output of `kontiki upgrade --plan`, and when a node may be restarted. */
 import test from 'ava';
-import type { ClusterStatusView } from '#src/cli/local/view.ts';
+import type { ClusterStatusView } from '#src/local/view.ts';
 import { groupDiagnosticsByHosts } from '#src/cli/machine/findings.ts';
 import { assessRestartSafety } from '#src/cli/upgrade/health.ts';
 import { buildUpgradePlan } from '#src/cli/upgrade/plan.ts';

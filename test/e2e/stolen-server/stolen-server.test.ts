@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { ClusterTopology } from '#src/cli/local/layout.ts';
+import type { ClusterTopology } from '#src/local/layout.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { background, canMakeFullLab, eventually, FULL_LAB, type Lab, MAIN, PROJECT } from '#test/support/lab.ts';

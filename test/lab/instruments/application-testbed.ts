@@ -13,7 +13,7 @@ import { ClusterCrashTestbed } from '#src/lab/real/application/crash-states/test
 import { APPLICATION_RUN_FLAGS } from '#src/cli/lab/application/flags.ts';
 import { type ApplicationSetup, withApplicationTestbed } from '#src/lab/real/application/testbed.ts';
 import { LabApiConnection, type LabApiRequest } from '#src/lab/real/api-connection.ts';
-import type { LaunchedCluster } from '#src/cli/run/launch.cjs';
+import type { LaunchedCluster } from '#src/local/launch.cjs';
 import { readFlags } from '#src/cli/usage.ts';
 
 type File = Record<string, unknown>;

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import test from 'ava';
-import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { fileWith, invariantsWith, lab, storyOfAllSteps } from './play.ts';
 import { clusterFolder, labOnProcesses } from './real-processes.ts';
 

@@ -20,7 +20,7 @@ import { applicationResultAsJson } from '#src/lab/application/result-json.ts';
 import { type ApplicationResult, SEED_NOTE, explainedVerdictOf } from '#src/lab/application/text.ts';
 import type { VariantRunOptions } from '#src/lab/application/variant-run.ts';
 import { judgeReplayedRun } from '#src/lab/application/verdict.ts';
-import { KONTIKI_INVOCATION } from '../../self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { type ParsedFlags, quoteShellWord, readChoiceFlag, readIntegerFlag, readTextFlag } from '../../usage.ts';
 import { readExperimentFileText } from '#src/lab/real/file.ts';
 import { findingPathOf, replayCommandOf } from '../finding-files.ts';

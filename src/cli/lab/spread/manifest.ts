@@ -6,7 +6,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { KONTIKI_VERSION } from '#src/node/version.ts';
-import { PROGRAM_ROOT } from '../../bundles.ts';
+import { PROGRAM_ROOT } from '#src/local/bundles.ts';
 import { UsageError } from '../../usage.ts';
 
 export const RESULTS_MANIFEST_FILE = 'manifest.json';

@@ -5,7 +5,7 @@
 import { json } from 'node:stream/consumers';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { NodeInstrumentReport } from '#src/base/pod-faults.ts';
-import type { LaunchedCluster } from '#src/cli/run/launch.cjs';
+import type { LaunchedCluster } from '#src/local/launch.cjs';
 import type { LabApiConnection } from '../api-connection.ts';
 
 /** Longer than the nodes wait for each other, so that the part that is silent gets named. */

@@ -12,9 +12,9 @@ import {
 } from '#src/lab/application/experiment.ts';
 import { RunControl, runEndFault } from '#src/lab/application/run-control.ts';
 import type { ApplicationTestbed } from '#src/lab/application/testbed.ts';
-import { explainMissingKubectl } from '#src/cli/local/kubectl.ts';
-import { injectFault } from '#src/cli/run/inject-fault.cjs';
-import { launchCluster, type LaunchedCluster } from '#src/cli/run/launch.cjs';
+import { explainMissingKubectl } from '#src/local/kubectl.ts';
+import { injectFault } from '#src/local/inject-fault.cjs';
+import { launchCluster, type LaunchedCluster } from '#src/local/launch.cjs';
 import { requireEngineForImages } from '../missing-engine.ts';
 import { LabApiConnection } from '../api-connection.ts';
 import { CLIENT_POD_PATH, startClientPod, startVisitorPods } from './client-pods.ts';

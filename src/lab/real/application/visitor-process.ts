@@ -1,7 +1,7 @@
 /** Runs load-generator.js in one shell for each address of the visitors, and puts their requests on the clock of the run. */
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { quoteShellWord } from '#src/cli/usage.ts';
+import { quoteShellWord } from '#src/local/shell-word.ts';
 import type { Visit } from '#src/lab/application/history.ts';
 import { runEndFault } from '#src/lab/application/run-control.ts';
 import { VISIT_LATE_MS_MAX } from '#src/lab/application/service/costs.ts';

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { createPrng, type Prng } from '#src/sim/random.ts';
-import { UsageError } from '#src/cli/usage.ts';
+import { UsageError } from '#src/local/usage-error.ts';
 import { HistoryConnection, type HistoryCredentials, type HistoryNode, NOT_SENT } from './history-connection.ts';
 
 type Verb = 'create' | 'update' | 'delete' | 'get' | 'list';

@@ -26,10 +26,9 @@ import {
   readLocalTopology,
   type ClusterFileLayout,
   type ClusterTopology,
-} from '#src/cli/local/layout.ts';
-import { runningNodePid, waitFor } from '#src/cli/local/processes.ts';
-import { fetchClusterStatus } from '#src/cli/commands/status.ts';
-import { THROWAWAY_CLUSTER_ENV } from '#src/cli/local/cluster-naming.ts';
+} from '#src/local/layout.ts';
+import { runningNodePid, THROWAWAY_CLUSTER_ENV, waitFor } from '#src/local/processes.ts';
+import { fetchClusterStatusView } from '#src/local/view.ts';
 
 const MAIN = fileURLToPath(new URL('../../../main.ts', import.meta.url));
 const RESTART = fileURLToPath(new URL('./restart.ts', import.meta.url));
@@ -190,7 +189,7 @@ export class LocalLabCluster {
   }
 
   async leader(): Promise<string | undefined> {
-    return (await fetchClusterStatus(this.layout, this.shape)).leader ?? undefined;
+    return (await fetchClusterStatusView(this.layout, this.shape)).leader?.name;
   }
 
   /** Transfers leadership to the node, and resolves once it is the leader. */

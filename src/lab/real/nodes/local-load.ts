@@ -8,8 +8,8 @@ import { ApiLoadGenerator, finalStateFromList } from '#src/lab/simulated/api-loa
 import { contentTypeOf, type ExperimentApi, placeClients } from '#src/lab/simulated/experiment-api.ts';
 import type { KontikiNodeStatus } from '#src/health/status.ts';
 import type { RunCheckCounts } from '#src/sim/run-checks.ts';
-import { readAdminCredentials } from '#src/cli/local/admin.ts';
-import { type ClusterFileLayout, type ClusterTopology, nodeApiUrl } from '#src/cli/local/layout.ts';
+import { readAdminCredentials } from '#src/local/admin.ts';
+import { type ClusterFileLayout, type ClusterTopology, nodeApiUrl } from '#src/local/layout.ts';
 
 const PATH = '/api/v1/namespaces/default/configmaps';
 const TIMEOUT_MS = 3000;

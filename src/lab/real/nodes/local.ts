@@ -27,9 +27,9 @@ import {
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { LocalLabCluster, LOCALLY_INJECTABLE_FAULTS } from './local-cluster.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
-import { readLocalTopology, nodeApiUrl } from '#src/cli/local/layout.ts';
-import { UsageError } from '#src/cli/usage.ts';
-import { readAdminCredentials } from '#src/cli/local/admin.ts';
+import { readLocalTopology, nodeApiUrl } from '#src/local/layout.ts';
+import { UsageError } from '#src/local/usage-error.ts';
+import { readAdminCredentials } from '#src/local/admin.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { KUBERNETES_DEFAULT_TIMINGS, parseNodeTimingSettings } from '#src/node/settings/times.ts';
 import { recordHistory } from './history.ts';

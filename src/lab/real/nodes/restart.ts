@@ -2,8 +2,8 @@
 import { text } from 'node:stream/consumers';
 import { EXPERIMENT_ENV_VARIABLE, isExperimentDirectory } from '#src/host/experiment.ts';
 import { restartUnlessStopped } from './restarts.ts';
-import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
-import { spawnServer } from '#src/cli/local/processes.ts';
+import { clusterFileLayoutOf } from '#src/local/layout.ts';
+import { spawnServer } from '#src/local/processes.ts';
 
 const [directory = '', node = ''] = process.argv.slice(2);
 const isOn = (): boolean => isExperimentDirectory(directory, process.env[EXPERIMENT_ENV_VARIABLE] ?? '');

@@ -6,7 +6,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
-import { processStartTimeOf, waitFor } from '#src/cli/local/processes.ts';
+import { processStartTimeOf, waitFor } from '#src/local/processes.ts';
 
 /** The name prefix of a marker file; the restart process's pid follows it. */
 const MARK = '.restart-';

@@ -15,7 +15,7 @@ import { CpuWaitExcludingClock } from '#src/drivers/system/unloaded-clock.ts';
 import { loadFreshModuleExport } from '#src/host/rules-module.ts';
 import type { Core, CoreMaker, Start, Work, ConsensusCoreChoice } from '#src/sim/cores/core.ts';
 import { type ConsensusCoreTiming, createBuiltInRaftCoreFactory } from '#src/sim/cores/kontiki.ts';
-import { UsageError } from '#src/cli/usage.ts';
+import { UsageError } from '#src/local/usage-error.ts';
 
 export const BUILT_IN_CONSENSUS_CORE_NAME = 'kontiki';
 const PACE: ConsensusCoreTiming = { tickMs: 10, electionMs: 250, heartbeatMs: 50 };

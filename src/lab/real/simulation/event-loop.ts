@@ -1,7 +1,7 @@
 /** Runs a simulated world in this process: one event at a time, with all promises settled in between. */
 import { createHash } from 'node:crypto';
 import type { SimHost } from '#src/sim/engine.ts';
-import { KONTIKI_INVOCATION } from '#src/cli/self.ts';
+import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import type { SimOptions } from '#src/lab/simulated/seed-options.ts';
 import type { SimSeedOutcome } from '#src/lab/simulated/seed-totals.ts';
 

@@ -11,7 +11,7 @@ import {
 } from '#src/base/validators.ts';
 import { validateSimCaseFile } from '#src/search/case-fields.ts';
 import type { ReplayableSimCase } from '#src/search/world.ts';
-import { UsageError } from '#src/cli/usage.ts';
+import { UsageError } from '#src/local/usage-error.ts';
 import { SIM_SEARCH_WORLDS, type CodeUnderTest } from './worlds.ts';
 
 const core: Validator = (value, place) =>

@@ -43,7 +43,7 @@ import type { SearchableSimWorld } from '#src/search/world.ts';
 import { PLANTED_VISITS_BUG_NAMES } from '#src/search/visits/planted-bugs.ts';
 import { createVisitsSimWorld, VISITS_SIM_CASE_SCHEMA } from '#src/search/visits/world.ts';
 import { VOLUME_PLANTED_BUGS } from '#src/volumes/replication/safeguards.ts';
-import { UsageError } from '#src/cli/usage.ts';
+import { UsageError } from '#src/local/usage-error.ts';
 import { readBuiltInStories } from './actor-stories.ts';
 import { loadConsensusCore } from './cores.ts';
 import { createSimHost, waitForPromisesToSettle } from './event-loop.ts';

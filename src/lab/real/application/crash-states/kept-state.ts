@@ -20,7 +20,7 @@ import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import type { KeptCrashState } from '#src/lab/application/crash-states/crash-states.ts';
 import { type BlockStore, type DiskImage, ZERO_BLOCK } from '#src/lab/application/crash-states/record.ts';
 import { DISK_DAMAGE_KINDS } from '#src/lab/application/crash-states/spec.ts';
-import { UsageError } from '#src/cli/usage.ts';
+import { UsageError } from '#src/local/usage-error.ts';
 
 const STATE_FILE = 'state.json';
 const COUNT = integerRangeValidator(0, Number.MAX_SAFE_INTEGER);

@@ -5,7 +5,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
-import { quoteShellWord } from './usage.ts';
+import { quoteShellWord } from './shell-word.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 

@@ -3,8 +3,9 @@
  * current directory, or else this machine's node.
  */
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { installedSystemdUnits, isSystemdOff, unitHasConfiguredNode } from './installed-units.ts';
+import { quoteShellWord } from './shell-word.ts';
 import { INSTALLED_DATA_DIRECTORY } from './unit.ts';
 
 export const LOCAL_CLUSTER_DIRECTORY = '.kontiki';
@@ -24,7 +25,7 @@ export function defaultDataDirectory(): string {
   );
 }
 
-/** Returns the directory of the real nodes that `kontiki run` or `startCluster` has named to this process (../run/launch.cjs). */
+/** Returns the directory of the real nodes that `kontiki run` or `startCluster` has named to this process (launch.cjs). */
 export function findRunClusterDirectory(): string | undefined {
   const directory = process.env['KONTIKI_RUN_NODES'];
   return directory !== undefined && holdsCluster(directory) ? directory : undefined;
@@ -39,3 +40,10 @@ export function findNodeDataDirectory(): string | undefined {
   if (isSystemdOff()) return undefined;
   return installedSystemdUnits().find(unitHasConfiguredNode)?.data ?? [INSTALLED_DATA_DIRECTORY].find(holdsNode);
 }
+
+/**
+ * Returns the ` --data DIR` suffix for a command suggested in a message, or '' if the command finds that directory by
+ * default.
+ */
+export const dataFlagSuffix = (directory: string): string =>
+  resolve(directory) === resolve(defaultDataDirectory()) ? '' : ` --data ${quoteShellWord(directory)}`;

@@ -7,8 +7,8 @@ import { hasHttpStatus, HttpStatusFault, requestFailureReason } from '#src/base/
 import type { HttpOpenOptions, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { fetchHttpBuffered, fetchHttpStreamed } from '#src/drivers/http/client.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
-import { CLUSTER_START_INVOCATION } from '../self.ts';
-import { dataFlagSuffix } from '../usage.ts';
+import { CLUSTER_START_INVOCATION } from './self.ts';
+import { dataFlagSuffix } from './default-data.ts';
 import {
   type ClusterFileLayout,
   type ClusterTopology,

@@ -24,8 +24,8 @@ import { isNonEmptyFile, pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { type KubeconfigServer, listKubeconfigServers } from '#src/host/kubeconfig-file.ts';
 import { AGENT_STATUS_FILE, API_ADDRESS_FILE } from '#src/host/last-addresses.ts';
 import { hasSystemd } from '#src/host/supervisor.ts';
-import { isSystemdOff, systemdUnitsOfDirectory } from '../machine/installed-units.ts';
-import { CLUSTER_START_INVOCATION } from '../self.ts';
+import { isSystemdOff, systemdUnitsOfDirectory } from './installed-units.ts';
+import { CLUSTER_START_INVOCATION } from './self.ts';
 import { readKubeconfigText } from '#src/host/locked-kubeconfig.ts';
 
 /** The file that exists in a node's data directory once the node belongs to a cluster. */

@@ -14,11 +14,14 @@ import { claimCompileCacheDirectory, compileCachePath } from '#src/host/compile-
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { NODE_MALLOC_THRESHOLDS } from '#src/host/malloc.ts';
 import { dismissKeeper, listLiveKeepers, wakeKeeper } from '#src/drivers/node-faults/keeper-files.ts';
-import { BUNDLE_PATH_VARIABLE, currentBundleFolder, isAgentSettingsFile } from '../bundles.ts';
+import { BUNDLE_PATH_VARIABLE, currentBundleFolder, isAgentSettingsFile } from './bundles.ts';
 import type { ClusterFileLayout } from './layout.ts';
 
 /** The path of this program's entry module. */
-export const PROGRAM_ENTRY_PATH = fileURLToPath(new URL('../../main.ts', import.meta.url));
+export const PROGRAM_ENTRY_PATH = fileURLToPath(new URL('../main.ts', import.meta.url));
+
+/** Set by `kontiki run` and by experiments, whose clusters have the default name and are not listed. */
+export const THROWAWAY_CLUSTER_ENV = { KONTIKI_THROWAWAY: '1' } as const;
 
 const POLL_MS = 30;
 /** How long to wait for a killed process to exit. A low-priority process on a busy machine takes a while. */

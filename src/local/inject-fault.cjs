@@ -1,6 +1,6 @@
 /**
  * The client of /cluster/v1/faults, for `kontiki fault`, `startCluster` and experiments. It is CommonJS for the same
- * reason as ../../index.cjs.
+ * reason as src/index.cjs.
  */
 const { request } = require('node:https');
 const { createInterface } = require('node:readline');
