@@ -157,6 +157,8 @@ const MOVES_SINCE_0_9: readonly (readonly [present: RegExp, former: string])[] =
   [/^src\/local\/(?=(admin|kubectl|layout|preflight|processes|view)\.)/, 'src/cli/local/'],
   [/^src\/local\/(?=(default-data|unit|installed-units)\.)/, 'src/cli/machine/'],
   [/^src\/local\/(?=.*\.(cjs|d\.cts)$)/, 'src/cli/run/'],
+  [/^src\/search\/model-checker\//, 'src/search/actors/'],
+  [/^src\/search\/worlds\//, 'src/search/'],
 ];
 
 function pathInRelease09(path: string): string {

@@ -153,13 +153,13 @@ const MAY_IMPORT = {
   ],
   search: ['base', 'api', 'consensus', 'client', 'federation', 'volumes', 'node', 'sim'],
   // The controllers and the registry, one step at a time.
-  'search/actors': ['base', 'api', 'client', 'actors', 'server', 'sim', 'search', 'kubelet/pod/status.ts'],
+  'search/model-checker': ['base', 'api', 'client', 'actors', 'server', 'sim', 'search', 'kubelet/pod/status.ts'],
   // The actors' host, around a model of the API.
-  'search/host': ['base', 'api', 'client', 'actors', 'server', 'sim', 'search'],
+  'search/worlds/host': ['base', 'api', 'client', 'actors', 'server', 'sim', 'search'],
   // The schedule and the writer of backups, around a model of volumes and places.
-  'search/backups': ['base', 'api', 'consensus', 'client', 'cluster', 'volumes', 'backups', 'sim', 'search'],
+  'search/worlds/backups': ['base', 'api', 'consensus', 'client', 'cluster', 'volumes', 'backups', 'sim', 'search'],
   // Restores on the API and the controllers, around a model of machines.
-  'search/backups/restores': [
+  'search/worlds/backups/restores': [
     'base',
     'api',
     'consensus',
@@ -172,7 +172,7 @@ const MAY_IMPORT = {
     'search',
   ],
   // The visits, the judge of health and the notifications, around a model of sites.
-  'search/visits': ['base', 'api', 'kubelet', 'network', 'telemetry', 'health', 'sim', 'search'],
+  'search/worlds/visits': ['base', 'api', 'kubelet', 'network', 'telemetry', 'health', 'sim', 'search'],
   // An experiment is data; what plays it is given to it.
   lab: ['base', 'sim', 'search', 'pkg:yaml'],
   // The search as an engine, also without each safeguard of the actors' host.

@@ -12,7 +12,7 @@ const FOREIGN_TEXTS = {
   'src/backups/places/s3-client.ts': 'S3 servers',
   'src/backups/places/s3-retention.ts': 'S3 servers',
   'src/backups/places/s3-target.ts': 'S3 servers',
-  'src/search/actors/reconciler/limits.ts': "the libraries of a user's reconciler",
+  'src/search/model-checker/reconciler/limits.ts': "the libraries of a user's reconciler",
   'src/base/re2.ts': 'RE2',
   'src/base/http-faults.ts': 'Node',
   'src/cli/usage.ts': 'Node',

@@ -3,7 +3,7 @@
  * contains every earlier write of its controller, and that nobody else acts in its name. Each safeguard closes one way
  * in which that can be false.
  *
- * The host and the search (src/search/actors/) both ask the functions below. An experiment may switch a
+ * The host and the search (src/search/model-checker/) both ask the functions below. An experiment may switch a
  * safeguard off to see which guarantee needs it; a production node has no such setting.
  * Imports: nothing.
  * Read next: controllers/actor-host.ts, controllers/controllers.ts.

@@ -1,6 +1,6 @@
 /**
  * The steps of one reconcile, without I/O: what the host tells an actor's machine, and which timers follow. The host
- * (actor-host.ts) takes them while it carries out the intents. The search (src/search/actors/) takes the same
+ * (actor-host.ts) takes them while it carries out the intents. The search (src/search/model-checker/) takes the same
  * steps in every order in which writes and changes can arrive.
  *
  *   observe ─intents→ (the host carries them out) ─→ finish ─more intents→ …

@@ -3,8 +3,8 @@ import { DEFAULT_REPLICA_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { FAULT_DESCRIPTIONS } from '#src/sim/fault-kinds.ts';
 import { CONSENSUS_DRILL_NAMES } from '#src/sim/consensus/drills/drills.ts';
 import type { ConsensusSimParams } from '#src/sim/consensus/knobs.ts';
-import { VOLUME_LOAD_PATTERN_NAMES } from './volumes/pods.ts';
-import { VOLUME_FAULTS } from './volumes/run.ts';
+import { VOLUME_LOAD_PATTERN_NAMES } from './worlds/volumes/pods.ts';
+import { VOLUME_FAULTS } from './worlds/volumes/run.ts';
 import {
   booleanValidator,
   integerRangeValidator,
@@ -22,11 +22,11 @@ import {
   type FieldValidators,
 } from '#src/base/validators.ts';
 import { positiveNumberValidator, type SimCaseFileSchema } from './case-fields.ts';
-import { RAFT_SIM_FEATURES, raftSimMemberIds, type RaftSimSetup, type RaftSimStep } from './core/setup.ts';
-import { PROPAGATION_TEST_FIXTURES } from './federation/subjects.ts';
-import { FEDERATION_SITE_NAMES, type FederationSimSetup, type FederationSimStep } from './federation/world.ts';
-import type { ReplicaSimStep } from './replicas.ts';
-import type { VolumeSimStep } from './volume.ts';
+import { RAFT_SIM_FEATURES, raftSimMemberIds, type RaftSimSetup, type RaftSimStep } from './worlds/core/setup.ts';
+import { PROPAGATION_TEST_FIXTURES } from './worlds/federation/subjects.ts';
+import { FEDERATION_SITE_NAMES, type FederationSimSetup, type FederationSimStep } from './worlds/federation/world.ts';
+import type { ReplicaSimStep } from './worlds/replicas.ts';
+import type { VolumeSimStep } from './worlds/volume.ts';
 
 /** Builds the validator for steps. The type forces an entry for every kind of step. */
 const steps = <Step extends { do: string }>(kinds: Record<Step['do'], FieldValidators>): Validator =>

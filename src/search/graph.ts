@@ -1,7 +1,7 @@
 /**
  * Visits every state of a small setup breadth first, and keeps the graph between them. Unlike exhaustive.ts it finds the
  * shortest counterexample, and it judges liveness; in return it needs memory for every state and every fair step.
- * Read next: fair-cycles.ts (liveness), actors/model.ts (a graph).
+ * Read next: fair-cycles.ts (liveness), model-checker/model.ts (a graph).
  */
 import { assert } from '#src/base/fault.ts';
 import { type FairCycle, FairStepGraph, Int32List } from './fair-cycles.ts';

@@ -2,7 +2,7 @@
  * Builds a search world from one component and a simple reference model of it. Such a world runs far more operations
  * per second than complete replicas do, and knows the exact expected result of each. Each setup gets one long walk with
  * its own mix of steps (swarm testing).
- * Read next: store/world.ts, log/world.ts, wire/world.ts.
+ * Read next: worlds/store/world.ts, worlds/log/world.ts, worlds/wire/world.ts.
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import { pickWeightedKind } from '#src/sim/engine.ts';

@@ -1,7 +1,7 @@
 /**
  * `kontiki sim --search`: looks for a run of the real code that breaks a guarantee, and prefers situations that it has rarely seen.
  * Owns: the choice of steps, and the count of what was covered. It knows nothing of what a world contains.
- * Read next: world.ts (the interface), guided.ts, exhaustive.ts, graph.ts, finding.ts; the worlds: core/world.ts, replicas.ts.
+ * Read next: world.ts (the interface), guided.ts, exhaustive.ts, graph.ts, finding.ts; the worlds: worlds/core/world.ts, worlds/replicas.ts.
  */
 import { createPrng } from '#src/sim/random.ts';
 import { SimSearchCoverage } from './coverage.ts';

@@ -3,7 +3,7 @@
  * checks it; the search chooses the steps. A run is never copied: the search returns to a situation by replaying the
  * same steps from the beginning. So a setup and a list of steps must always give the same run, and both must be plain
  * JSON, because they are saved for replay.
- * Read next: replicas.ts (a short example over a simulated group), search.ts.
+ * Read next: worlds/replicas.ts (a short example over a simulated group), search.ts.
  */
 import type { Prng } from '#src/sim/random.ts';
 

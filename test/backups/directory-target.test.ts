@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { createDirectoryBackupTarget } from '#src/backups/places/directory-target.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import { SimBackupPlace } from '#src/search/backups/place.ts';
+import { SimBackupPlace } from '#src/search/worlds/backups/place.ts';
 import { WriterLab } from './writer-lab.ts';
 
 test('the sizes of the files with a suffix are listed, and a missing folder has none', async (t) => {

@@ -6,7 +6,7 @@ import { expectedPlaceIdentity, otherWritersAfter, standInPlaceIdentity } from '
 import { createDirectoryBackupTarget } from '#src/backups/places/directory-target.ts';
 import { type BackupStatusRecord, isNewPlaceConfirmed } from '#src/backups/record.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import { SimBackupPlace } from '#src/search/backups/place.ts';
+import { SimBackupPlace } from '#src/search/worlds/backups/place.ts';
 import { CLUSTER_ID, WriterLab } from './writer-lab.ts';
 
 const STORED = JSON.parse(readFileSync('test/fixtures/backup-status-with-writers.json', 'utf8')) as BackupStatusRecord;

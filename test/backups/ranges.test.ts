@@ -15,7 +15,12 @@ import {
   writeVolumeBackupIndex,
 } from '#src/backups/format/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
-import { collectPages, LOST_PAGE, SIM_PAGE_COMPRESSION, SimBackedUpVolumes } from '#src/search/backups/volumes.ts';
+import {
+  collectPages,
+  LOST_PAGE,
+  SIM_PAGE_COMPRESSION,
+  SimBackedUpVolumes,
+} from '#src/search/worlds/backups/volumes.ts';
 import { compression, crypto, key, memoryTarget } from './memory-place.ts';
 import { hurriedClock } from './s3-answers.ts';
 

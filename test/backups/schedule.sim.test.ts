@@ -4,7 +4,7 @@ import { openBackup } from '#src/backups/format/backup.ts';
 import { restorePlaceholderClaimRef } from '#src/backups/restore/set-aside.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
 import { SimApiClient } from '#src/sim/api-client.ts';
-import { SimBackupPlace } from '#src/search/backups/place.ts';
+import { SimBackupPlace } from '#src/search/worlds/backups/place.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 

@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process';
 import { readActorStories, shippedStoriesPath } from '#src/lab/real/simulation/actor-stories.ts';
 import { waitForPromisesToSettle } from '#src/lab/real/simulation/event-loop.ts';
 import { usedCpuSeconds } from '#src/cli/sim/search.ts';
-import { StoryModel } from '#src/search/actors/model.ts';
+import { StoryModel } from '#src/search/model-checker/model.ts';
 import { exploreStateGraph } from '#src/search/graph.ts';
 import { row } from './load.ts';
 

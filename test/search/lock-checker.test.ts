@@ -1,9 +1,13 @@
 /** Tests that the checker of shared volumes excuses two holders of a lock only where docs/reference/shared-volumes.md does. */
 import test from 'ava';
-import type { SharedVolumeCallChecker } from '#src/search/volumes/shared/call-checker.ts';
-import type { FileServerIncarnation, RecordedSyscall, SharedMountClient } from '#src/search/volumes/shared/calls.ts';
-import { SharedVolumeLockChecker } from '#src/search/volumes/shared/lock-checker.ts';
-import type { FaultTimeline } from '#src/search/volumes/shared/trouble.ts';
+import type { SharedVolumeCallChecker } from '#src/search/worlds/volumes/shared/call-checker.ts';
+import type {
+  FileServerIncarnation,
+  RecordedSyscall,
+  SharedMountClient,
+} from '#src/search/worlds/volumes/shared/calls.ts';
+import { SharedVolumeLockChecker } from '#src/search/worlds/volumes/shared/lock-checker.ts';
+import type { FaultTimeline } from '#src/search/worlds/volumes/shared/trouble.ts';
 
 /**
  * Plays a file server with a planted bug: it renews the lock of a node that was away, although another node has it now.

@@ -4,8 +4,8 @@ import { usedCpuSeconds } from '#src/cli/sim/search.ts';
 import { SIM_SEARCH_WORLDS } from '#src/lab/real/simulation/worlds.ts';
 import { describeSimCase } from '#src/search/finding.ts';
 import { searchSimWorldsByCoverage } from '#src/search/search.ts';
-import { VISIT_RULES } from '#src/search/visits/checks.ts';
-import type { PlantedVisitsBugName } from '#src/search/visits/planted-bugs.ts';
+import { VISIT_RULES } from '#src/search/worlds/visits/checks.ts';
+import type { PlantedVisitsBugName } from '#src/search/worlds/visits/planted-bugs.ts';
 import { isLong, suiteSeed } from '#test/sim/seeds.ts';
 
 const load = (mutation?: string) => SIM_SEARCH_WORLDS['visits']!.load({ mutation });

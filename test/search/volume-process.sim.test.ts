@@ -8,13 +8,13 @@ import { createSimHost } from '#src/lab/real/simulation/event-loop.ts';
 import { createPrng } from '#src/sim/random.ts';
 import { replaySimCase } from '#src/search/finding.ts';
 import type { GuaranteeViolation } from '#src/search/world.ts';
-import { createVolumeProcessSimWorld } from '#src/search/volumes/process/run.ts';
+import { createVolumeProcessSimWorld } from '#src/search/worlds/volumes/process/run.ts';
 import {
   VOLUME_SCENARIO_NAMES,
   type VolumeProcessSimSetup,
   type VolumeProcessSimStep,
   type VolumeScenarioName,
-} from '#src/search/volumes/process/setup.ts';
+} from '#src/search/worlds/volumes/process/setup.ts';
 import {
   VOLUME_RECORD_PLANTED_BUGS,
   VOLUME_SAFEGUARDS,

@@ -1,7 +1,7 @@
 /** Seeded tests of a replicated volume: one writer, its volume copies, and every fault that can affect them. */
 import test from 'ava';
 
-import { runVolumeSimulation, VOLUME_FAULTS, type VolumeFault } from '#src/search/volumes/run.ts';
+import { runVolumeSimulation, VOLUME_FAULTS, type VolumeFault } from '#src/search/worlds/volumes/run.ts';
 import { VOLUME_PLANTED_BUGS, type VolumePlantedBug } from '#src/volumes/replication/safeguards.ts';
 import { seedsOf } from '#test/sim/seeds.ts';
 

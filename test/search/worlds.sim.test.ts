@@ -7,9 +7,9 @@ import { SIM_SEARCH_WORLDS, type CodeUnderTest } from '#src/lab/real/simulation/
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { randomConsensusSimParams } from '#src/sim/consensus/knobs.ts';
 import { createPrng } from '#src/sim/random.ts';
-import type { RaftCoreSimRun } from '#src/search/core/run.ts';
-import type { RaftSimSetup, RaftSimStep } from '#src/search/core/setup.ts';
-import { createRaftCoreSimWorld } from '#src/search/core/world.ts';
+import type { RaftCoreSimRun } from '#src/search/worlds/core/run.ts';
+import type { RaftSimSetup, RaftSimStep } from '#src/search/worlds/core/setup.ts';
+import { createRaftCoreSimWorld } from '#src/search/worlds/core/world.ts';
 import { SimSearchCoverage } from '#src/search/coverage.ts';
 import { exploreStatesExhaustively } from '#src/search/exhaustive.ts';
 import { describeSimCase, replaySimCase } from '#src/search/finding.ts';

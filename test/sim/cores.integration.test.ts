@@ -23,8 +23,8 @@ import type { Core, CoreMaker, Start, ConsensusCoreChoice } from '#src/sim/cores
 import type { FaultProfile } from '#src/sim/faults.ts';
 import type { Prng } from '#src/sim/random.ts';
 import { replaySimCase } from '#src/search/finding.ts';
-import type { ReplicaSimSetup } from '#src/search/replica-setup.ts';
-import { createReplicaSimWorld } from '#src/search/replicas.ts';
+import type { ReplicaSimSetup } from '#src/search/worlds/replica-setup.ts';
+import { createReplicaSimWorld } from '#src/search/worlds/replicas.ts';
 import { searchSimWorldsByCoverage } from '#src/search/search.ts';
 import { needs } from '#test/support/needs.ts';
 import { onPath } from '#test/support/on-path.ts';

@@ -11,7 +11,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
-import { hashSimBlock } from '#src/search/volumes/process/files.ts';
+import { hashSimBlock } from '#src/search/worlds/volumes/process/files.ts';
 import { CopyDamage } from '#src/volumes/process/damage.ts';
 import { ReceivedVolumeSnapshots } from '#src/volumes/process/received-snapshots.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';

@@ -11,7 +11,7 @@ import { FILE_SERVER_SESSION_TIMEOUT_MS, SharedVolumeFileServer } from '#src/vol
 import { FileLockTable, LOCK_END_OF_FILE, type SharedFileLock } from '#src/volumes/shared/locks.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { SimFuseDevice } from '#src/search/volumes/shared/fuse-device.ts';
+import { SimFuseDevice } from '#src/search/worlds/volumes/shared/fuse-device.ts';
 import { SharedVolumeMount } from '#src/volumes/shared/mount.ts';
 import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from '#src/volumes/shared/limits.ts';
 import { FileLeaseTable } from '#src/volumes/shared/leases.ts';

@@ -1,6 +1,6 @@
 /**
  * The file system port of the volume process. Real driver: `drivers/volume-disk.ts`; simulated:
- * `search/volumes/process/disk.ts`. Unlike the `Disk` port, it offers what the I/O path of a volume needs: callbacks
+ * `search/worlds/volumes/process/disk.ts`. Unlike the `Disk` port, it offers what the I/O path of a volume needs: callbacks
  * instead of promises, caller-supplied buffers, and sparse files. Paths are absolute. No call blocks, because a disk may
  * hang while the volumes go on with their other copies.
  *

@@ -1,6 +1,6 @@
 /**
  * The network port of the volume process: its connections to its own node and to the volume processes of other nodes.
- * Real driver: `drivers/volume-network.ts`; simulated: `search/volumes/process/network.ts`.
+ * Real driver: `drivers/volume-network.ts`; simulated: `search/worlds/volumes/process/network.ts`.
  *
  * A connection delivers bytes in order, in chunks of any size, until it closes. It may also stop delivering without
  * closing.

@@ -13,7 +13,7 @@ import { LIVE_REPLAYS, replayLiveFinding, type SavedLiveFinding, tellLiveFinding
 import { runWithWatchdog } from '#src/lab/real/simulation/watchdog.ts';
 import { loadActorsSimWorld } from '#src/lab/real/simulation/worlds.ts';
 import { decideVerdict, type LabVerdict } from '#src/lab/verdict/verdict.ts';
-import { ACTORS_SIM_CASE_SCHEMA, deviationValidator } from '#src/search/actors/saved-case.ts';
+import { ACTORS_SIM_CASE_SCHEMA, deviationValidator } from '#src/search/model-checker/saved-case.ts';
 import { userModulesOf } from '../sim/search.ts';
 import { UsageError } from '../usage.ts';
 

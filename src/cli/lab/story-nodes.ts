@@ -11,7 +11,7 @@ import { playStoryOnSimulatedNodes } from '#src/lab/story/simulated-nodes.ts';
 import type { StoryOutcome } from '#src/lab/story/verdict.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import { KUBERNETES_DEFAULT_TIMINGS } from '#src/node/settings/times.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
 import { runAsyncSimulation } from '#src/lab/real/simulation/event-loop.ts';
 import { type ParsedFlags, readTextFlag } from '../usage.ts';
 import { LocalLabCluster } from '#src/lab/real/nodes/local-cluster.ts';

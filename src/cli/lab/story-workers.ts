@@ -6,7 +6,7 @@ import { onChildProcessExit } from '#src/base/child-process.ts';
 import { Fault } from '#src/base/fault.ts';
 import { verdictOfError } from '#src/lab/verdict/mistakes.ts';
 import { type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
 import type { ParsedFlags } from '../usage.ts';
 
 /** What a search takes when it reaches `GRAPH_STATES_MAX`. */

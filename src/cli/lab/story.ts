@@ -11,7 +11,7 @@ import { readStories } from '#src/lab/story/read.ts';
 import { decideStoryVerdict, type StoryOutcome } from '#src/lab/story/verdict.ts';
 import { verdictOfError } from '#src/lab/verdict/mistakes.ts';
 import type { LabVerdict } from '#src/lab/verdict/verdict.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
 import { graphProgress, usedCpuSeconds, userModulesOf } from '../sim/search.ts';
 import { runWithWatchdog } from '#src/lab/real/simulation/watchdog.ts';
 import { loadActorsSimWorld } from '#src/lab/real/simulation/worlds.ts';

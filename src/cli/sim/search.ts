@@ -12,7 +12,7 @@ import { describeChartCoverage, evidenceOfSearch } from '#src/lab/exhaustive/sea
 import { findingsOfMissedMarks } from '#src/lab/simulated/seed-evidence.ts';
 import { isExperimentMistake } from '#src/lab/verdict/mistakes.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
 import { describeSimCase, shrinkSimCounterexample } from '#src/search/finding.ts';
 import {
   searchSimWorldsByCoverage,

@@ -8,7 +8,7 @@ import { withImportedModules } from '#src/lab/real/imported-modules.ts';
 import { ResultFolders } from '../lab/spread/result-folders.ts';
 import type { ParsedFlags } from '../usage.ts';
 import { playToSimVerdict, type PrintLine, type SimResult } from './sim-verdict.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
 
 export interface SpreadSimResult extends SimResult {
   /** The number of seeds with a finding. */

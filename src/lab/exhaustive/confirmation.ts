@@ -4,7 +4,7 @@ import { CONTROLLER_FAULT_KINDS, type ControllerFaultKind } from '#src/lab/contr
 import type { PlannedControllerFault } from '#src/lab/controllers/faults.ts';
 import type { ClusterInvariant } from '#src/lab/controllers/run.ts';
 import type { RunDifference } from '#src/lab/controllers/trace.ts';
-import type { ActorStep } from '#src/search/actors/steps.ts';
+import type { ActorStep } from '#src/search/model-checker/steps.ts';
 import { titleOfObject } from '#src/sim/story/steps.ts';
 
 const ERROR_CHARACTERS_MIN = 12;

@@ -4,13 +4,13 @@
  * A user who acts earlier tells another story, whose end may rightly differ from the calm run's. So a run that has only such
  * changes of timing is a control. Its differences are notes, unless an update was lost, and they excuse the same differences
  * in a run that also has a fault or a stale cache. A control has fewer deviations than that run, and so is played before it.
- * Read next: entry-text.ts; src/search/actors/reconciler/end-comparison.ts (what a lost update is).
+ * Read next: entry-text.ts; src/search/model-checker/reconciler/end-comparison.ts (what a lost update is).
  */
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
-import type { ActorStep } from '#src/search/actors/steps.ts';
-import type { StoryViolation } from '#src/search/actors/tally.ts';
-import { type Deviation, isChangeOfTiming } from '#src/search/actors/whole-runs/deviations.ts';
-import type { TakenStep } from '#src/search/actors/words.ts';
+import type { ActorStep } from '#src/search/model-checker/steps.ts';
+import type { StoryViolation } from '#src/search/model-checker/tally.ts';
+import { type Deviation, isChangeOfTiming } from '#src/search/model-checker/whole-runs/deviations.ts';
+import type { TakenStep } from '#src/search/model-checker/words.ts';
 import { OPERATOR_FAULTS, type OperatorFault } from '#src/sim/story/operator-faults.ts';
 
 const CALM = 'in the calm run';

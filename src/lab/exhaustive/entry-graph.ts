@@ -1,9 +1,9 @@
 /** The full search of a story with a user's reconciler. It goes on after a finding, and has its control too (entries.ts). */
-import type { StoryModel } from '#src/search/actors/model.ts';
-import type { ActorsState } from '#src/search/actors/state.ts';
-import type { ActorStep } from '#src/search/actors/steps.ts';
-import type { StoryViolation } from '#src/search/actors/tally.ts';
-import { isFaultStep } from '#src/search/actors/whole-runs/deviations.ts';
+import type { StoryModel } from '#src/search/model-checker/model.ts';
+import type { ActorsState } from '#src/search/model-checker/state.ts';
+import type { ActorStep } from '#src/search/model-checker/steps.ts';
+import type { StoryViolation } from '#src/search/model-checker/tally.ts';
+import { isFaultStep } from '#src/search/model-checker/whole-runs/deviations.ts';
 import { exploreStateGraph, type SimGraphOptions, type SimGraphResult } from '#src/search/graph.ts';
 import type { SimGraphExpansion, SimStateGraph } from '#src/search/world.ts';
 import type { FindingEntries } from './entries.ts';

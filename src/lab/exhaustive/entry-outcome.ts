@@ -1,6 +1,6 @@
 /** Begins and ends the search of a user's reconciler, whose findings are entries. */
 import type { StoryOutcome } from '#src/lab/story/verdict.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
 import { type EntryWitness, FindingEntries, type FindingEntry } from './entries.ts';
 import { type EntryTelling, tellEntries } from './entry-text.ts';
 import type { SearchedLevels } from './levels.ts';

@@ -1,11 +1,11 @@
 /** Tells the entries of a search so that each fits one screen, and saves each with its whole trace. */
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
-import type { StoryModel } from '#src/search/actors/model.ts';
-import { StoryRun } from '#src/search/actors/run.ts';
-import type { StepEvent } from '#src/search/actors/state.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
-import { isFaultStep } from '#src/search/actors/whole-runs/deviations.ts';
-import { type TakenStep, tellActorStep } from '#src/search/actors/words.ts';
+import type { StoryModel } from '#src/search/model-checker/model.ts';
+import { StoryRun } from '#src/search/model-checker/run.ts';
+import type { StepEvent } from '#src/search/model-checker/state.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
+import { isFaultStep } from '#src/search/model-checker/whole-runs/deviations.ts';
+import { type TakenStep, tellActorStep } from '#src/search/model-checker/words.ts';
 import { type EntryWitness, type FindingEntry, objectOf } from './entries.ts';
 
 /** The other entries have their steps only in their files. */

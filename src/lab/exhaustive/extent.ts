@@ -1,6 +1,6 @@
 /** Says how far the search of a story has got, and what to do if that is not far enough for a pass. Pure. */
-import type { StoryTally } from '#src/search/actors/tally.ts';
-import type { WholeRuns } from '#src/search/actors/whole-runs/whole-runs.ts';
+import type { StoryTally } from '#src/search/model-checker/tally.ts';
+import type { WholeRuns } from '#src/search/model-checker/whole-runs/whole-runs.ts';
 import { GRAPH_STATES_MAX } from '#src/search/graph.ts';
 import type { SearchDepth, SearchedLevels } from './levels.ts';
 

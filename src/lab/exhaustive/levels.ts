@@ -1,8 +1,8 @@
 /** Decides how far the search of a story goes: whole runs with ever more deviations, and the full search as the last level. */
-import type { StoryModel } from '#src/search/actors/model.ts';
-import type { ActorStep } from '#src/search/actors/steps.ts';
-import { describeDeviation, isFaultStep } from '#src/search/actors/whole-runs/deviations.ts';
-import { WholeRuns, type WholeRunsOptions } from '#src/search/actors/whole-runs/whole-runs.ts';
+import type { StoryModel } from '#src/search/model-checker/model.ts';
+import type { ActorStep } from '#src/search/model-checker/steps.ts';
+import { describeDeviation, isFaultStep } from '#src/search/model-checker/whole-runs/deviations.ts';
+import { WholeRuns, type WholeRunsOptions } from '#src/search/model-checker/whole-runs/whole-runs.ts';
 import { exploreStateGraph, GRAPH_STATES_MAX, type SimGraphResult } from '#src/search/graph.ts';
 import type { SimExhaustiveOptions } from '#src/search/search.ts';
 import type { SimGraphFinding } from '#src/search/world.ts';

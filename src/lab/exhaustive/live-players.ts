@@ -1,6 +1,6 @@
 /** Plays several runs of a live reconciler at once if the search would mostly wait for it, as for one that sleeps or starts slowly. */
-import type { StoryModel } from '#src/search/actors/model.ts';
-import type { Player } from '#src/search/actors/whole-runs/whole-runs.ts';
+import type { StoryModel } from '#src/search/model-checker/model.ts';
+import type { Player } from '#src/search/model-checker/whole-runs/whole-runs.ts';
 
 /** Each further model plays the calm runs again, and has its own processes and its own copy of all objects. */
 const FURTHER_MODELS = 3;

@@ -1,14 +1,14 @@
 /** The search for a reconciler that keeps state or depends on chance: whole runs in live processes, and no proof. */
 import type { StoryOutcome } from '#src/lab/story/verdict.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
-import type { StoryModel } from '#src/search/actors/model.ts';
-import { hasTimeInName } from '#src/search/actors/reconciler/timestamps.ts';
-import { type ActorStory, describeActorStory } from '#src/search/actors/story.ts';
-import type { StoryViolation } from '#src/search/actors/tally.ts';
-import type { Deviation } from '#src/search/actors/whole-runs/deviations.ts';
-import { playDeviations, type WholeRunFinding } from '#src/search/actors/whole-runs/play.ts';
-import { tellActorStep } from '#src/search/actors/words.ts';
-import type { ActorsSimWorld } from '#src/search/actors/world.ts';
+import type { StoryModel } from '#src/search/model-checker/model.ts';
+import { hasTimeInName } from '#src/search/model-checker/reconciler/timestamps.ts';
+import { type ActorStory, describeActorStory } from '#src/search/model-checker/story.ts';
+import type { StoryViolation } from '#src/search/model-checker/tally.ts';
+import type { Deviation } from '#src/search/model-checker/whole-runs/deviations.ts';
+import { playDeviations, type WholeRunFinding } from '#src/search/model-checker/whole-runs/play.ts';
+import { tellActorStep } from '#src/search/model-checker/words.ts';
+import type { ActorsSimWorld } from '#src/search/model-checker/world.ts';
 import { faultOfSteps, type EntryWitness } from './entries.ts';
 import { concludeEntries, entriesOf } from './entry-outcome.ts';
 import { describeCauses, numberedLine } from './entry-text.ts';

@@ -9,10 +9,10 @@ import { wrapList } from '#src/lab/verdict/text.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import { assert } from '#src/base/fault.ts';
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
-import type { EndComparer } from '#src/search/actors/reconciler/end-comparison.ts';
-import { ACTOR_STORY_DEFAULTS, type ActorStory } from '#src/search/actors/story.ts';
-import type { StoryTally } from '#src/search/actors/tally.ts';
-import { UNATTENDED_KINDS } from '#src/search/actors/reconciler/limits.ts';
+import type { EndComparer } from '#src/search/model-checker/reconciler/end-comparison.ts';
+import { ACTOR_STORY_DEFAULTS, type ActorStory } from '#src/search/model-checker/story.ts';
+import type { StoryTally } from '#src/search/model-checker/tally.ts';
+import { UNATTENDED_KINDS } from '#src/search/model-checker/reconciler/limits.ts';
 
 /** The search of a planted mistake ends at its first finding, so each fault that is expected to have one gets its own. */
 export const searchesOfVariant = (variant: ControllerVariant): ControllerVariant[] =>

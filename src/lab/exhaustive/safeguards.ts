@@ -1,7 +1,7 @@
 /** `kontiki sim --search --exhaustive --safeguards`: which guarantee needs which safeguard. */
 import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';
 import type { SimEvidence } from '#src/lab/simulated/seed-evidence.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
 import { type SimExhaustiveOptions, searchSimGraph, type SimWorldSearchStats } from '#src/search/search.ts';
 import type { SearchableSimWorld } from '#src/search/world.ts';
 

@@ -2,7 +2,7 @@
 import type { SimEvidence } from '#src/lab/simulated/seed-evidence.ts';
 import { decideStoryVerdict } from '#src/lab/story/verdict.ts';
 import { wrapList } from '#src/lab/verdict/text.ts';
-import type { ActorsSimWorld } from '#src/search/actors/world.ts';
+import type { ActorsSimWorld } from '#src/search/model-checker/world.ts';
 import type { SimWorldSearchStats } from '#src/search/search.ts';
 import type { SearchableSimWorld } from '#src/search/world.ts';
 import { adviseOnCutSearch, listChartCoverage } from './exhaustive.ts';

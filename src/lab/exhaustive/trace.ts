@@ -1,11 +1,11 @@
 /** Turns a saved run of the world `actors` into the trace that `kontiki lab trace` steps through. */
 import type { RunTrace, TraceStep } from '#src/lab/trace.ts';
 import type { ReplayableSimCase } from '#src/search/world.ts';
-import type { ActorsState } from '#src/search/actors/state.ts';
-import type { ActorStep } from '#src/search/actors/steps.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
-import { tellPods } from '#src/search/actors/words.ts';
-import type { ActorsSimWorld } from '#src/search/actors/world.ts';
+import type { ActorsState } from '#src/search/model-checker/state.ts';
+import type { ActorStep } from '#src/search/model-checker/steps.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
+import { tellPods } from '#src/search/model-checker/words.ts';
+import type { ActorsSimWorld } from '#src/search/model-checker/world.ts';
 
 /** The members between which a step is drawn as an arrow. The other steps are drawn across all. */
 const ARROWS: Partial<Record<ActorStep['do'], [from: string, to: string]>> = {

@@ -15,7 +15,7 @@ import type { ModuleCalls } from '#src/sim/module-calls.ts';
 import type { RunTimeline } from './timeline-data.ts';
 import type { Waterfall } from '#src/lab/waterfall/waterfall.ts';
 import type { WorkCosts } from '#src/sim/work-costs.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
 import type { CheckCount } from '#src/sim/check.ts';
 import { faultKindsWith } from '#src/base/fault-table.ts';
 

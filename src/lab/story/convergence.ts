@@ -1,7 +1,7 @@
 /** Says when a workload has what it asks for, much as `kubectl rollout status` does. Pure. */
 import { controllerOf, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isServingPod } from '#src/search/actors/guarantees.ts';
+import { isServingPod } from '#src/search/model-checker/guarantees.ts';
 
 interface Workload {
   spec: { replicas?: number };

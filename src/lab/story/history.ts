@@ -8,24 +8,24 @@ import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { OUT_OF_SERVICE_TAINT } from '#src/api/well-known.ts';
-import { factsAfterAutoscaler } from '#src/search/actors/autoscaler-guarantees.ts';
-import { factsAfterEviction } from '#src/search/actors/budget-guarantees.ts';
-import { CONVERGES, type StoryChecks, withWaitingPods } from '#src/search/actors/checks.ts';
-import { listNewlyRolledOutDaemonSets } from '#src/search/actors/daemon-set-guarantees.ts';
-import { factsAfterExcuse, selfAndChildren } from '#src/search/actors/excuses.ts';
+import { factsAfterAutoscaler } from '#src/search/model-checker/autoscaler-guarantees.ts';
+import { factsAfterEviction } from '#src/search/model-checker/budget-guarantees.ts';
+import { CONVERGES, type StoryChecks, withWaitingPods } from '#src/search/model-checker/checks.ts';
+import { listNewlyRolledOutDaemonSets } from '#src/search/model-checker/daemon-set-guarantees.ts';
+import { factsAfterExcuse, selfAndChildren } from '#src/search/model-checker/excuses.ts';
 import {
   countContainerCrashes,
   isServingPod,
   listNewlyRolledOut,
   type StoryView,
-} from '#src/search/actors/guarantees.ts';
-import { FIRST_STORY_FACTS, type StoryFacts, type WorkloadExcuses } from '#src/search/actors/history.ts';
-import { keyOfStoryObject } from '#src/search/actors/kind-facts.ts';
-import { LANE_KINDS } from '#src/search/actors/objects.ts';
-import { listServing, measureServices } from '#src/search/actors/ready-pods.ts';
-import { factsAfterRecovery } from '#src/search/actors/recovery.ts';
-import type { ActorFaultCounts, ActorStory } from '#src/search/actors/story.ts';
-import type { StoryAnswer } from '#src/search/actors/tally.ts';
+} from '#src/search/model-checker/guarantees.ts';
+import { FIRST_STORY_FACTS, type StoryFacts, type WorkloadExcuses } from '#src/search/model-checker/history.ts';
+import { keyOfStoryObject } from '#src/search/model-checker/kind-facts.ts';
+import { LANE_KINDS } from '#src/search/model-checker/objects.ts';
+import { listServing, measureServices } from '#src/search/model-checker/ready-pods.ts';
+import { factsAfterRecovery } from '#src/search/model-checker/recovery.ts';
+import type { ActorFaultCounts, ActorStory } from '#src/search/model-checker/story.ts';
+import type { StoryAnswer } from '#src/search/model-checker/tally.ts';
 import { broken } from '#src/sim/check.ts';
 import { isSameObject, manifestsOfStory, type StoryStep, titleOfObject } from '#src/sim/story/steps.ts';
 import type { RecordedChange } from './recorder.ts';

@@ -4,8 +4,8 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { ExperimentRun, MeasuredStorySpec, RunMeasures } from '#src/lab/measurement/experiment.ts';
-import { isServingPod } from '#src/search/actors/guarantees.ts';
-import { LANE_KINDS } from '#src/search/actors/objects.ts';
+import { isServingPod } from '#src/search/model-checker/guarantees.ts';
+import { LANE_KINDS } from '#src/search/model-checker/objects.ts';
 import { measuresOfSteps } from '#src/lab/measurement/measures.ts';
 import { absentFor, type RunClock } from '#src/lab/measurement/phases.ts';
 import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';

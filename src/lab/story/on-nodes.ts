@@ -10,18 +10,18 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { TestbedClock } from '#src/lab/controllers/stage.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
-import { DEFAULT_STABILIZATION_SECONDS } from '#src/search/actors/autoscaler-guarantees.ts';
-import { type StoryChecks, WAITS } from '#src/search/actors/checks.ts';
-import { isServingPod } from '#src/search/actors/guarantees.ts';
-import { LANE_RESOURCES } from '#src/search/actors/objects.ts';
+import { DEFAULT_STABILIZATION_SECONDS } from '#src/search/model-checker/autoscaler-guarantees.ts';
+import { type StoryChecks, WAITS } from '#src/search/model-checker/checks.ts';
+import { isServingPod } from '#src/search/model-checker/guarantees.ts';
+import { LANE_RESOURCES } from '#src/search/model-checker/objects.ts';
 import {
   ACTOR_FAULT_NAMES,
   type ActorFaultCounts,
   type ActorStory,
   describeUserStep,
   storyNodeName,
-} from '#src/search/actors/story.ts';
-import type { StoryAnswer, StoryTally } from '#src/search/actors/tally.ts';
+} from '#src/search/model-checker/story.ts';
+import type { StoryAnswer, StoryTally } from '#src/search/model-checker/tally.ts';
 import { broken, type CheckAnswer, HOLDS } from '#src/sim/check.ts';
 import { FaultInjector } from '#src/sim/fault-injector.ts';
 import type { FaultTarget } from '#src/sim/fault-target.ts';

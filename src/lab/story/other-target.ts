@@ -1,6 +1,6 @@
 /** Prepares the story of a finding for whole nodes, which may be another target than the one that found it. */
-import type { ActorStep } from '#src/search/actors/steps.ts';
-import { type ActorFaultCounts, type ActorStory, storyFault } from '#src/search/actors/story.ts';
+import type { ActorStep } from '#src/search/model-checker/steps.ts';
+import { type ActorFaultCounts, type ActorStory, storyFault } from '#src/search/model-checker/story.ts';
 import { STORY_FAULT_COUNTERS, whyEngineRefuses } from './engines.ts';
 
 const FAULT_STEPS: Record<keyof ActorFaultCounts, readonly ActorStep['do'][]> = {

@@ -5,7 +5,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { listPodSources } from '#src/api/pod-sources.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
 import { isSameObject, manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
 
 const CREATOR_ANNOTATION = 'kontiki/assumed-from';

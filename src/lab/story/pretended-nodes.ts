@@ -9,13 +9,13 @@ import { Fault } from '#src/base/fault.ts';
 import { isSamePodStatus } from '#src/kubelet/pod/status.ts';
 import { restartsAfterExit } from '#src/kubelet/pod/tracked.ts';
 import type { TestbedApiClient, TestbedClock } from '#src/lab/controllers/stage.ts';
-import { isServerPod } from '#src/search/actors/kubelet.ts';
+import { isServerPod } from '#src/search/model-checker/kubelet.ts';
 import {
   crashBackoffMs,
   type PretendedContainers,
   type PretendedState,
   pretendPod,
-} from '#src/search/actors/pretended-pod-status.ts';
+} from '#src/search/model-checker/pretended-pod-status.ts';
 
 export const FAKE_POD_STATE = /^(ready|unready|nopull|restarts:\d+|exit:\d+)$/;
 const NODES = '/api/v1/nodes';

@@ -1,9 +1,9 @@
 /** Plays a measurement's story under random faults and with all checks, before a changed controller is measured. */
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { ExperimentRun, ExperimentRunOutcome, ExperimentWorld } from '#src/lab/measurement/experiment.ts';
-import { StoryChecks } from '#src/search/actors/checks.ts';
-import { ACTOR_STORY_DEFAULTS, type ActorStory, NO_ACTOR_FAULTS } from '#src/search/actors/story.ts';
-import { StoryTally } from '#src/search/actors/tally.ts';
+import { StoryChecks } from '#src/search/model-checker/checks.ts';
+import { ACTOR_STORY_DEFAULTS, type ActorStory, NO_ACTOR_FAULTS } from '#src/search/model-checker/story.ts';
+import { StoryTally } from '#src/search/model-checker/tally.ts';
 import { storyOfPods } from './pods-story.ts';
 import { playStoryOnSimulatedNodes } from './simulated-nodes.ts';
 

@@ -11,7 +11,7 @@ import type { MeasuredStorySpec } from '#src/lab/measurement/experiment.ts';
 import { isTimedFault } from '#src/lab/measurement/read-faults.ts';
 import type { StoryCheckFields } from '#src/lab/measurement/tiers.ts';
 import { readAcceptedCauses } from '#src/lab/verdict/accept.ts';
-import { type ActorFaultCounts, type ActorStory, storyNodeName } from '#src/search/actors/story.ts';
+import { type ActorFaultCounts, type ActorStory, storyNodeName } from '#src/search/model-checker/story.ts';
 import { listFieldValues } from '#src/sim/story/field-values.ts';
 import { manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
 import {

@@ -1,6 +1,6 @@
 /** A story's cluster of real server processes. Its nodes are pretended, so that any image will do, unless `pods` is `real`. */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { type ActorStory, neverBecomesReady, storyNodeName } from '#src/search/actors/story.ts';
+import { type ActorStory, neverBecomesReady, storyNodeName } from '#src/search/model-checker/story.ts';
 import { manifestsOfStory } from '#src/sim/story/steps.ts';
 import type { StoryNodes } from './on-nodes.ts';
 import { FakeNodes, isDueToSucceed } from './pretended-nodes.ts';

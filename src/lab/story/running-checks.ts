@@ -4,9 +4,9 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ExperimentRunOutcome, MeasuredStorySpec } from '#src/lab/measurement/experiment.ts';
-import { StoryChecks } from '#src/search/actors/checks.ts';
-import { ACTOR_STORY_DEFAULTS, type ActorStory, describeUserStep } from '#src/search/actors/story.ts';
-import { StoryTally } from '#src/search/actors/tally.ts';
+import { StoryChecks } from '#src/search/model-checker/checks.ts';
+import { ACTOR_STORY_DEFAULTS, type ActorStory, describeUserStep } from '#src/search/model-checker/story.ts';
+import { StoryTally } from '#src/search/model-checker/tally.ts';
 import type { StoryStep } from '#src/sim/story/steps.ts';
 import { listDisturbed, orderHistory, type StoryMark, StoryWalk } from './history.ts';
 import type { RecordedChange } from './recorder.ts';

@@ -2,9 +2,9 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import { isExperimentMistake } from '#src/lab/verdict/mistakes.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
-import { StoryChecks } from '#src/search/actors/checks.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
-import { StoryTally } from '#src/search/actors/tally.ts';
+import { StoryChecks } from '#src/search/model-checker/checks.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
+import { StoryTally } from '#src/search/model-checker/tally.ts';
 import type { StoryRunSetup } from './on-nodes.ts';
 import type { StoryOutcome } from './verdict.ts';
 

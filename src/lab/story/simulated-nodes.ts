@@ -4,7 +4,7 @@ import { readExperiment } from '#src/lab/measurement/read.ts';
 import { ExperimentCluster } from '#src/lab/simulated/nodes/cluster.ts';
 import { createNodeFaultTarget } from '#src/lab/simulated/nodes/faults.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
-import { type ActorStory, storyNodeName } from '#src/search/actors/story.ts';
+import { type ActorStory, storyNodeName } from '#src/search/model-checker/story.ts';
 import { manifestsOfStory, type StoryStep } from '#src/sim/story/steps.ts';
 import { playStoryOnNodes, type StoryNodes, type StoryRunSetup } from './on-nodes.ts';
 import { crashSimContainer, loadStoryContainers, runStoryContainers } from './simulated-containers.ts';

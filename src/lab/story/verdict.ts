@@ -1,10 +1,10 @@
 /** The verdict on a story of Kontiki's own controllers, from any of its engines. Pure. */
 import { decideVerdict, type LabEvidence, type LabVerdict } from '#src/lab/verdict/verdict.ts';
 import { wrapList } from '#src/lab/verdict/text.ts';
-import { STORY_GUARANTEES } from '#src/search/actors/checks.ts';
-import type { ServiceReadiness } from '#src/search/actors/ready-pods.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
-import type { StoryTally } from '#src/search/actors/tally.ts';
+import { STORY_GUARANTEES } from '#src/search/model-checker/checks.ts';
+import type { ServiceReadiness } from '#src/search/model-checker/ready-pods.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
+import type { StoryTally } from '#src/search/model-checker/tally.ts';
 import type { ExcuseCount } from '#src/sim/check.ts';
 import { manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
 import { describePodOutputs } from './pod-outputs.ts';

@@ -2,8 +2,8 @@
 import { findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { describeMissingPodSource } from '#src/api/pod-sources.ts';
-import { isLive, isServingPod } from '#src/search/actors/guarantees.ts';
-import { keyOfStoryObject } from '#src/search/actors/kind-facts.ts';
+import { isLive, isServingPod } from '#src/search/model-checker/guarantees.ts';
+import { keyOfStoryObject } from '#src/search/model-checker/kind-facts.ts';
 
 /** `objects` are keyed by `keyOfStoryObject`. They have only the story's own Secrets, so the kubelet's word comes first. */
 export function whyRecordedPodWaits(pod: Pod, objects: ReadonlyMap<string, KubeObject>): string | undefined {

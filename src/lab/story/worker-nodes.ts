@@ -5,7 +5,7 @@ import type { PodSpec } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
-import { type ActorStory, storyNodeName } from '#src/search/actors/story.ts';
+import { type ActorStory, storyNodeName } from '#src/search/model-checker/story.ts';
 import { manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
 import { buildStoryVolume } from '#src/sim/story/volumes.ts';
 import type { ObservedCluster } from './observed.ts';

@@ -1,4 +1,4 @@
-/** The switches of the host's safeguards. The search shows what each is for: test/search/actors/. */
+/** The switches of the host's safeguards. The search shows what each is for: test/search/model-checker/. */
 import test from 'ava';
 import { createBatchedWriter } from '#actors/controllers/write-batches.ts';
 import { HOST_SAFEGUARD_NAMES, hostSafeguardsWithout } from '#actors/safeguards.ts';

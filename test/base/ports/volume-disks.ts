@@ -7,7 +7,7 @@ import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
 import { createPrng } from '#src/sim/random.ts';
-import { SimVolumeDisk } from '#src/search/volumes/process/disk.ts';
+import { SimVolumeDisk } from '#src/search/worlds/volumes/process/disk.ts';
 import { settle } from '#test/support/virtual.ts';
 
 export type DiskWork = (disk: VolumeDisk, root: string) => Promise<unknown>;

@@ -11,7 +11,7 @@ import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
 import { createPrng } from '#src/sim/random.ts';
-import { SimProcessIncarnation, SimVolumeNetwork } from '#src/search/volumes/process/network.ts';
+import { SimProcessIncarnation, SimVolumeNetwork } from '#src/search/worlds/volumes/process/network.ts';
 import { settle } from '#test/support/virtual.ts';
 import { certificatesOf } from '#test/volumes/process-world.ts';
 

@@ -15,7 +15,7 @@ import { SNAPSHOT_CHUNK_BYTES_MAX } from '#src/consensus/store/snapshot.ts';
 import { createStore, StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import type { KeyValueStore, StorePlantedBug } from '#src/consensus/store/store.ts';
 import { WatchRangeIndex } from '#src/consensus/store/watch-index.ts';
-import { StoreModel } from '#src/search/store/model.ts';
+import { StoreModel } from '#src/search/worlds/store/model.ts';
 
 const QUEUE_BYTES = 1024 * 1024;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

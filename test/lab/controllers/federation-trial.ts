@@ -28,7 +28,7 @@ import { type ControllerSimContext, createSimControllerTarget } from '#src/lab/c
 import type { Process } from '#src/lab/controllers/simulated/programs.ts';
 import { createSimCrypto } from '#src/sim/crypto.ts';
 import { createPrng } from '#src/sim/random.ts';
-import { CommittedLog } from '#src/search/federation/log.ts';
+import { CommittedLog } from '#src/search/worlds/federation/log.ts';
 import type { Choice } from './built-in-trials.ts';
 
 /** The two clusters. The first owns the objects and leads the federation. */

@@ -6,7 +6,7 @@ import { fileWith, invariantsWith, storyOfAllSteps } from './play.ts';
 
 /** Further fields of the story, and what only they make it print. */
 type Probe = [fields: object, printed: RegExp];
-/** test/search/actors/reconciler/ plays the fields of the search of a reconciler, which needs a real program. */
+/** test/search/model-checker/reconciler/ plays the fields of the search of a reconciler, which needs a real program. */
 type Engine = Exclude<StoryEngine, 'measurement' | 'reconciler'>;
 
 const never = (found: string): string => invariantsWith(`seen: ({ objects, pods }) => !(${found})`);

@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { listKustomizationFiles } from '#src/lab/real/kustomization.ts';
-import { workloadWith } from '#test/search/actors/support.ts';
+import { workloadWith } from '#test/search/model-checker/support.ts';
 import { needs } from '#test/support/needs.ts';
 import { onPath } from '#test/support/on-path.ts';
 import { briefLab, fileWith, folder, invariantsWith, lab, removeFolder } from './play.ts';

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import ava from 'ava';
 import { searchStoriesInParallel } from '#src/cli/lab/story-workers.ts';
 import { verdictOfError } from '#src/lab/verdict/mistakes.ts';
-import type { ActorStory } from '#src/search/actors/story.ts';
-import { SMALL_STORIES } from '#test/search/actors/support.ts';
+import type { ActorStory } from '#src/search/model-checker/story.ts';
+import { SMALL_STORIES } from '#test/search/model-checker/support.ts';
 import { needs } from '#test/support/needs.ts';
 import { fileWith, folder, removeFolder } from './play.ts';
 

@@ -4,7 +4,7 @@ import test from 'ava';
 import { readSavedSimulationCase } from '#src/lab/real/simulation/saved-case.ts';
 import { loadSimWorld } from '#src/lab/real/simulation/worlds.ts';
 import { describeSimCase, replaySimCase } from '#src/search/finding.ts';
-import { PLANTED_HOST_BUGS } from '#src/search/host/world.ts';
+import { PLANTED_HOST_BUGS } from '#src/search/worlds/host/world.ts';
 import { searchSimWorldsByCoverage } from '#src/search/search.ts';
 
 const LIMITS = { seed: 1, seconds: 1, usedSeconds: () => 0 };

@@ -1,6 +1,6 @@
 /** Tests, in virtual time, of the leases of Pods that have several volumes, or whose machine stands still. */
 import test from 'ava';
-import { SimPodPrograms } from '#src/search/volumes/process/programs.ts';
+import { SimPodPrograms } from '#src/search/worlds/volumes/process/programs.ts';
 import { PodFence } from '#src/volumes/fencing/pod-fence.ts';
 import { POD_LEASE_MS } from '#src/volumes/fencing/pod-lease.ts';
 import { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';

@@ -1,15 +1,15 @@
 /** Tests what backups need from the real volume process, on simulated machines: one moment, and differences that are right. */
 import test from 'ava';
 import { createSimHost } from '#src/lab/real/simulation/event-loop.ts';
-import { createSimClaim } from '#src/search/volumes/process/actions.ts';
-import { settleAndCheckVolumes, simCopyFolderPath } from '#src/search/volumes/process/checks.ts';
-import type { SimVolumeClaim, VolumeProcessSim } from '#src/search/volumes/process/claim.ts';
-import { VolumeProcessCluster } from '#src/search/volumes/process/cluster.ts';
-import { cutSimNodePower } from '#src/search/volumes/process/faults.ts';
-import { SIM_DISK_PAGE_BYTES } from '#src/search/volumes/process/files.ts';
-import { buildNumberedPages, writeIdOfPageBytes } from '#src/search/volumes/process/ledger.ts';
-import type { SimVolumeMachine } from '#src/search/volumes/process/node.ts';
-import { moveSimPodTo } from '#src/search/volumes/process/story-steps.ts';
+import { createSimClaim } from '#src/search/worlds/volumes/process/actions.ts';
+import { settleAndCheckVolumes, simCopyFolderPath } from '#src/search/worlds/volumes/process/checks.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from '#src/search/worlds/volumes/process/claim.ts';
+import { VolumeProcessCluster } from '#src/search/worlds/volumes/process/cluster.ts';
+import { cutSimNodePower } from '#src/search/worlds/volumes/process/faults.ts';
+import { SIM_DISK_PAGE_BYTES } from '#src/search/worlds/volumes/process/files.ts';
+import { buildNumberedPages, writeIdOfPageBytes } from '#src/search/worlds/volumes/process/ledger.ts';
+import type { SimVolumeMachine } from '#src/search/worlds/volumes/process/node.ts';
+import { moveSimPodTo } from '#src/search/worlds/volumes/process/story-steps.ts';
 import { ServedVolume } from '#src/volumes/process/served-volume.ts';
 
 /** A page that the simulated Pods leave alone. */

@@ -4,12 +4,12 @@
  */
 import test from 'ava';
 import { createSimHost } from '#src/lab/real/simulation/event-loop.ts';
-import { createSimClaim } from '#src/search/volumes/process/actions.ts';
-import { settleAndCheckVolumes } from '#src/search/volumes/process/checks.ts';
-import type { SimVolumeClaim, VolumeProcessSim } from '#src/search/volumes/process/claim.ts';
-import { VolumeProcessCluster } from '#src/search/volumes/process/cluster.ts';
-import type { SimVolumeMachine } from '#src/search/volumes/process/node.ts';
-import { PAGES_PER_REGION } from '#src/search/volumes/process/pod.ts';
+import { createSimClaim } from '#src/search/worlds/volumes/process/actions.ts';
+import { settleAndCheckVolumes } from '#src/search/worlds/volumes/process/checks.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from '#src/search/worlds/volumes/process/claim.ts';
+import { VolumeProcessCluster } from '#src/search/worlds/volumes/process/cluster.ts';
+import type { SimVolumeMachine } from '#src/search/worlds/volumes/process/node.ts';
+import { PAGES_PER_REGION } from '#src/search/worlds/volumes/process/pod.ts';
 import {
   checkCopyRebuilt,
   type CopyFileDamage,
@@ -17,9 +17,9 @@ import {
   furnishSimCopy,
   listCopyFileDamage,
   lostPagesOf,
-} from '#src/search/volumes/process/sector-stories.ts';
-import { readAndCheckVolumeSnapshot } from '#src/search/volumes/process/snapshots.ts';
-import { holdersOf, moveSimPodTo, NOTICED_MS } from '#src/search/volumes/process/story-steps.ts';
+} from '#src/search/worlds/volumes/process/sector-stories.ts';
+import { readAndCheckVolumeSnapshot } from '#src/search/worlds/volumes/process/snapshots.ts';
+import { holdersOf, moveSimPodTo, NOTICED_MS } from '#src/search/worlds/volumes/process/story-steps.ts';
 import { CHECKSUM_SLOT_BYTES } from '#src/volumes/process/checksum-page.ts';
 import { isLong } from '#test/sim/seeds.ts';
 

@@ -9,29 +9,33 @@ import {
   deleteSimClaim,
   takeSimClaimSnapshot,
   VOLUME_ACTION_HANDLERS,
-} from '#src/search/volumes/process/actions.ts';
-import { expectRejection } from '#src/search/volumes/process/bad-requests.ts';
+} from '#src/search/worlds/volumes/process/actions.ts';
+import { expectRejection } from '#src/search/worlds/volumes/process/bad-requests.ts';
 import {
   settleAndCheckVolumes,
   simCopyFolderPath,
   waitUntilSimConditionsMet,
-} from '#src/search/volumes/process/checks.ts';
-import type { SimVolumeClaim, VolumeProcessSim } from '#src/search/volumes/process/claim.ts';
-import { VolumeProcessCluster } from '#src/search/volumes/process/cluster.ts';
-import { SIM_DISK_PAGE_BYTES } from '#src/search/volumes/process/files.ts';
-import { buildNumberedPages, writeIdOfPageBytes } from '#src/search/volumes/process/ledger.ts';
-import type { SimVolumeMachine } from '#src/search/volumes/process/node.ts';
-import { bytesPerMsOf } from '#src/search/volumes/process/network.ts';
-import { partition, PARTITION_CUTS, PARTITION_PROCESS_FATES } from '#src/search/volumes/process/partition-stories.ts';
-import { PAGES_PER_REGION } from '#src/search/volumes/process/pod.ts';
-import type { VolumeProcessSimSetup } from '#src/search/volumes/process/setup.ts';
+} from '#src/search/worlds/volumes/process/checks.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from '#src/search/worlds/volumes/process/claim.ts';
+import { VolumeProcessCluster } from '#src/search/worlds/volumes/process/cluster.ts';
+import { SIM_DISK_PAGE_BYTES } from '#src/search/worlds/volumes/process/files.ts';
+import { buildNumberedPages, writeIdOfPageBytes } from '#src/search/worlds/volumes/process/ledger.ts';
+import type { SimVolumeMachine } from '#src/search/worlds/volumes/process/node.ts';
+import { bytesPerMsOf } from '#src/search/worlds/volumes/process/network.ts';
+import {
+  partition,
+  PARTITION_CUTS,
+  PARTITION_PROCESS_FATES,
+} from '#src/search/worlds/volumes/process/partition-stories.ts';
+import { PAGES_PER_REGION } from '#src/search/worlds/volumes/process/pod.ts';
+import type { VolumeProcessSimSetup } from '#src/search/worlds/volumes/process/setup.ts';
 import {
   runUnreadableCopyScenario,
   runVolumeScenario,
   discardQuarantinedVolumeCopies,
-} from '#src/search/volumes/process/stories.ts';
-import { moveSimPodTo } from '#src/search/volumes/process/story-steps.ts';
-import { crashWhileBusy } from '#src/search/volumes/process/timed-stories.ts';
+} from '#src/search/worlds/volumes/process/stories.ts';
+import { moveSimPodTo } from '#src/search/worlds/volumes/process/story-steps.ts';
+import { crashWhileBusy } from '#src/search/worlds/volumes/process/timed-stories.ts';
 
 const SETUP: VolumeProcessSimSetup = {
   kind: 'process',

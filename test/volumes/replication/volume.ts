@@ -1,5 +1,5 @@
 /** Test fixture: the writer of a volume and its copies, run step by step on fake disks that respond immediately. */
-import { hashSimBlock } from '#src/search/volumes/process/files.ts';
+import { hashSimBlock } from '#src/search/worlds/volumes/process/files.ts';
 import {
   BLOCK_STATE,
   createBlockChecksums,

@@ -10,7 +10,7 @@ import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import type { TestbedApiClient, TestbedWatchEvent } from '#src/lab/controllers/stage.ts';
 import { API_ONLY_CLUSTER_ADMIN } from '#src/sim/admin.ts';
-import { CommittedLog, type CommittedLogEntry } from '#src/search/federation/log.ts';
+import { CommittedLog, type CommittedLogEntry } from '#src/search/worlds/federation/log.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
 import { decodeStoredObject } from '#src/server/registry/bytes.ts';
 import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';

@@ -18,7 +18,7 @@ import { API_ONLY_CLUSTER_ADMIN } from '#src/sim/admin.ts';
 import { createSimWorld, simEpochMs, type SimWorld } from '#src/sim/clock.ts';
 import { createSimLog } from '#src/sim/log.ts';
 import { createPrng, createSimRandom, type Prng } from '#src/sim/random.ts';
-import type { CommittedLogEntry } from '#src/search/federation/log.ts';
+import type { CommittedLogEntry } from '#src/search/worlds/federation/log.ts';
 import { ApiOnlyCluster, type ApiOnlyClusterPorts } from './bare-cluster.ts';
 import { createGatedClient, sendUnbatchedWrite } from './gated-client.ts';
 import { BUILT_INS, type BuiltInOptions, builtIns, type Process, type Program } from './programs.ts';

@@ -24,7 +24,7 @@ const PORTS: SimulatedRunPorts = {
   runConsensusCase,
   // Imported on demand, because few experiments replace the rule `reads`.
   searchForStaleRead: async (...args) =>
-    (await import('#src/search/core/read-rule-search.ts')).searchForStaleRead(...args),
+    (await import('#src/search/worlds/core/read-rule-search.ts')).searchForStaleRead(...args),
   readText: async (path) => decodeText(await readFile(path)),
   nowMs: () => performance.now(),
 };

@@ -21,8 +21,8 @@ import type { ErrnoError, SharedVolumeFileSystem } from '#src/base/ports/home-fi
 import { loadFfi } from '#src/drivers/system/ffi.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
 import { createPrng } from '#src/sim/random.ts';
-import { Ext4Volume } from '#src/search/volumes/shared/ext4.ts';
-import { SIM_ERRNO, SimSystemCalls } from '#src/search/volumes/shared/system-calls.ts';
+import { Ext4Volume } from '#src/search/worlds/volumes/shared/ext4.ts';
+import { SIM_ERRNO, SimSystemCalls } from '#src/search/worlds/volumes/shared/system-calls.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { openSharedVolumeFileSystem } from '#src/volumes/shared/linux/libc.ts';
 import { needs } from '#test/support/needs.ts';

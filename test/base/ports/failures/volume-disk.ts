@@ -1,6 +1,6 @@
 /** Provokes the failures of the port VolumeDisk. */
 import type { VolumeFileHandle, VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import type { SimVolumeDisk } from '#src/search/volumes/process/disk.ts';
+import type { SimVolumeDisk } from '#src/search/worlds/volumes/process/disk.ts';
 import { readFileRange, syncFile, writeFiles } from '#src/volumes/process/file-io.ts';
 import type { PortFailures, Proof, Provoke } from '../contracts/failures.ts';
 import { onRealDisk, onSimulatedDisk, type DiskWork } from '../volume-disks.ts';

@@ -1,0 +1,21 @@
+/** The view of a `core` run that is shared by the random walk, the state sketch and the liveness check. */
+import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
+import type { InFlightMessages } from '../../mail.ts';
+import type { GuaranteeViolation } from '../../world.ts';
+import type { RaftSimActionKind } from './actions.ts';
+import type { RaftSimHistory } from './history.ts';
+import type { RaftSimSnapshotMessage } from './letters.ts';
+import type { RaftSimMemberInput, RaftSimMemberView } from './member.ts';
+import type { RaftSimSetup } from './setup.ts';
+
+export interface RaftCoreSimGroup {
+  readonly setup: RaftSimSetup;
+  /** The kinds of actions that the setup has. */
+  readonly kinds: readonly RaftSimActionKind[];
+  readonly views: readonly RaftSimMemberView[];
+  readonly history: RaftSimHistory;
+  readonly mail: InFlightMessages<RaftMessage | RaftSimSnapshotMessage>;
+  readonly broken: GuaranteeViolation | undefined;
+  give(on: NodeId, input: RaftSimMemberInput): void;
+  passTicks(count: number): boolean;
+}
