@@ -13,7 +13,7 @@ import {
 import { COMMANDS } from '../src/cli/command-table.ts';
 import { noticesOfBundles, writeNotices } from './notices.ts';
 
-/** Returns the modules of the commands in these bundles, as the alternatives of a pattern: `commands/up|commands/down`. */
+/** Returns the modules of the commands in these bundles, as the alternatives of a pattern: `commands/ui|commands/image`. */
 function commandModules(...bundles: CommandBundle[]): string {
   const commands = Object.entries(COMMANDS).filter(([, { bundle }]) => bundles.includes(bundle));
   const modules = commands.map(([name, { run }]) => {
@@ -26,7 +26,7 @@ function commandModules(...bundles: CommandBundle[]): string {
 
 /** Returns a pattern for the modules left out of a bundle that contains only its own commands. */
 const apartFrom = (bundle: CommandBundle): RegExp =>
-  new RegExp(`^\\./(?!(${commandModules(bundle)})\\.)(agent|(sim|lab|commands)/[\\w-]+)\\.(ts|js)$`);
+  new RegExp(`^\\./(?!(${commandModules(bundle)})\\.)(agent|(sim|lab|commands(/\\w+)?)/[\\w-]+)\\.(ts|js)$`);
 /**
  * Matches the modules left out of the server bundle. A server needs no other command, and unused source text would stay
  * in its memory.
@@ -38,7 +38,7 @@ const APART_OR_NODE = new RegExp(`^\\./(${commandModules('server', 'none')})\\.(
  * Matches every import that `APART`, `APART_OR_NODE` or a pattern from `apartFrom` can match. It serves as the esbuild
  * plugin's filter, because each call of a plugin costs more than bundling a module.
  */
-const MAYBE_APART = /^\.\/(agent|(sim|lab|commands)\/[\w-]+)\.(ts|js)$/;
+const MAYBE_APART = /^\.\/(agent|(sim|lab|commands(\/\w+)?)\/[\w-]+)\.(ts|js)$/;
 /**
  * The line length at which bundles are wrapped. Without white space the program takes a quarter less memory, and with
  * wrapping a stack trace still names the function and a usable line.

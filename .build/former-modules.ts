@@ -159,6 +159,9 @@ const MOVES_SINCE_0_9: readonly (readonly [present: RegExp, former: string])[] =
   [/^src\/local\/(?=.*\.(cjs|d\.cts)$)/, 'src/cli/run/'],
   [/^src\/search\/model-checker\//, 'src/search/actors/'],
   [/^src\/search\/worlds\//, 'src/search/'],
+  [/^(src\/cli\/commands\/)\w+\//, '$1'],
+  [/^(src\/server\/registry\/)(auth|extensions|reads|services|writes)\//, '$1'],
+  [/^(src\/volumes\/process\/)(checksums|copies|devices|links|mounts|snapshots)\//, '$1'],
 ];
 
 function pathInRelease09(path: string): string {

@@ -479,11 +479,11 @@ const STAYS_INSIDE = [
   'drivers/transport.ts',
   'drivers/http/web-socket-client.ts',
   'drivers/volume-network.ts',
-  'volumes/process/links.ts',
+  'volumes/process/links/links.ts',
   'federation/relay',
   'host/examination',
   'cli/commands/image.ts',
-  'cli/commands/snapshot.ts',
+  'cli/commands/backup/snapshot.ts',
   'lab/real/nodes/history-connection.ts',
   'lab/real/api-connection.ts',
 ];

@@ -7,7 +7,7 @@
 const FOREIGN_TEXTS = {
   'src/api/validation/': "Kubernetes' validation errors",
   'src/backups/restore/restore.ts': "Kubernetes' validation errors",
-  'src/server/registry/ratchet.ts': "Kubernetes' validation errors",
+  'src/server/registry/writes/ratchet.ts': "Kubernetes' validation errors",
   'src/dashboard/deployment-changes.ts': "Kubernetes' Events",
   'src/backups/places/s3-client.ts': 'S3 servers',
   'src/backups/places/s3-retention.ts': 'S3 servers',
@@ -38,9 +38,9 @@ const FOREIGN_TEXTS = {
   'src/health/why/containers.ts': "Kubernetes' Events",
   'src/health/why/pods.ts': "Kubernetes' Events",
   'src/health/why/refused-writes.ts': "Kubernetes' admission errors",
-  'src/volumes/process/device.ts': 'util-linux',
-  'src/volumes/process/mount-points.ts': 'util-linux',
-  'src/volumes/process/formats.ts': 'mkfs',
+  'src/volumes/process/devices/device.ts': 'util-linux',
+  'src/volumes/process/mounts/mount-points.ts': 'util-linux',
+  'src/volumes/process/devices/formats.ts': 'mkfs',
 };
 
 /** The names of variables, properties and functions that give a message. */

@@ -1,6 +1,6 @@
 /**
  * Deletes the ownerless Endpoints of a Service that an API server of an earlier release deleted during an upgrade.
- * Newer servers delete both together (src/server/registry/service-endpoints.ts).
+ * Newer servers delete both together (src/server/registry/services/service-endpoints.ts).
  */
 import { ENDPOINTS } from '#src/api/resources.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';

@@ -113,7 +113,7 @@ function defaultService(service: Service): void {
   if (external) spec.externalTrafficPolicy ??= 'Cluster';
   if (external || spec.type === 'ClusterIP') spec.internalTrafficPolicy ??= 'Cluster';
   if (spec.type === 'LoadBalancer') spec.allocateLoadBalancerNodePorts ??= true;
-  // The registry sets IP families and addresses together (src/server/registry/cluster-ips.ts).
+  // The registry sets IP families and addresses together (src/server/registry/services/cluster-ips.ts).
   if (spec.type !== 'ExternalName' && !spec.clusterIP && spec.clusterIPs?.[0] !== undefined)
     spec.clusterIP = spec.clusterIPs[0];
 }

@@ -2,7 +2,7 @@
  * Claim groups: the replicated claims that one Pod uses, such as a database's tables and its log. Their content fits
  * together only if it is from one moment, so a backup takes one snapshot of a whole group, and a restore takes a group
  * from one snapshot or not at all. Pure.
- * Read next: write/backup-content.ts (backups and retries), src/volumes/process/take-snapshots.ts (how they are cut together).
+ * Read next: write/backup-content.ts (backups and retries), src/volumes/process/snapshots/take-snapshots.ts (how they are cut together).
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';

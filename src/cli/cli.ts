@@ -91,7 +91,7 @@ export async function main(args: string[], keepCode?: SaveCodeCache): Promise<nu
     const directory = containerClusterOf(runsIn, chosen);
     if (directory === undefined) return await command.run(chosen, keepCode);
     const flags = Object.fromEntries((await usageFormsOf(command)).flatMap((form) => Object.entries(form.flags)));
-    const { runCommandInNodeContainer } = await import('./commands/in-container.ts');
+    const { runCommandInNodeContainer } = await import('./commands/cluster/in-container.ts');
     return await runCommandInNodeContainer(directory, { command: name, routing: runsIn, args: chosen, flags });
   } catch (error) {
     if (error instanceof UsageError) {

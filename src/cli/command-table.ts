@@ -44,8 +44,8 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     isDaily: true,
     summary: "start a cluster on this machine, or this machine's node",
-    forms: async () => [(await import('./commands/up.ts')).upUsageForm()],
-    run: async (args) => (await import('./commands/up.ts')).upCommand(args),
+    forms: async () => [(await import('./commands/cluster/up.ts')).upUsageForm()],
+    run: async (args) => (await import('./commands/cluster/up.ts')).upCommand(args),
   },
   down: {
     group: 'cluster',
@@ -57,13 +57,13 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '[CLUSTER]',
         example: 'kontiki down',
-        flags: (await import('./commands/down.ts')).DOWN_COMMAND_FLAGS,
+        flags: (await import('./commands/cluster/down.ts')).DOWN_COMMAND_FLAGS,
         notes: ['It stops the nodes that up or server started, and removes their containers and networks.'],
       },
     ],
     chooseCluster: async (args) =>
       (await import('./local/meant-cluster.ts')).withMeantCluster('down', args, { takesName: true }),
-    run: async (args) => (await import('./commands/down.ts')).downCommand(args),
+    run: async (args) => (await import('./commands/cluster/down.ts')).downCommand(args),
   },
   clusters: {
     group: 'cluster',
@@ -71,9 +71,13 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: 'list your local clusters',
     forms: async () => [
-      { names: '', example: 'kontiki clusters', flags: (await import('./commands/clusters.ts')).CLUSTERS_FLAGS },
+      {
+        names: '',
+        example: 'kontiki clusters',
+        flags: (await import('./commands/cluster/clusters.ts')).CLUSTERS_FLAGS,
+      },
     ],
-    run: async (args) => (await import('./commands/clusters.ts')).clustersCommand(args),
+    run: async (args) => (await import('./commands/cluster/clusters.ts')).clustersCommand(args),
     isReadOnly: true,
   },
   delete: {
@@ -85,11 +89,11 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '[CLUSTER]',
         example: 'kontiki delete demo',
-        flags: (await import('./commands/delete.ts')).DELETE_FLAGS,
+        flags: (await import('./commands/cluster/delete.ts')).DELETE_FLAGS,
         notes: ['It removes the nodes, containers, volumes, network and files. Images stay in Docker.'],
       },
     ],
-    run: async (args) => (await import('./commands/delete.ts')).deleteCommand(args),
+    run: async (args) => (await import('./commands/cluster/delete.ts')).deleteCommand(args),
   },
   run: {
     group: 'testing',
@@ -97,8 +101,8 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     isDaily: true,
     summary: 'run a command, such as tests, with a throw-away cluster',
-    forms: async () => [(await import('./commands/run.ts')).RUN_USAGE_FORM],
-    run: async (args) => (await import('./commands/run.ts')).runWithClusterCommand(args),
+    forms: async () => [(await import('./commands/cluster/run.ts')).RUN_USAGE_FORM],
+    run: async (args) => (await import('./commands/cluster/run.ts')).runWithClusterCommand(args),
   },
   start: {
     group: 'cluster',
@@ -110,10 +114,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: 'NAME',
         example: 'kontiki start n3',
-        flags: (await import('./commands/lifecycle.ts')).START_COMMAND_FLAGS,
+        flags: (await import('./commands/cluster/lifecycle.ts')).START_COMMAND_FLAGS,
       },
     ],
-    run: async (args) => (await import('./commands/lifecycle.ts')).startCommand(args),
+    run: async (args) => (await import('./commands/cluster/lifecycle.ts')).startCommand(args),
   },
   stop: {
     group: 'cluster',
@@ -124,12 +128,12 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: 'NAME',
         example: 'kontiki stop n3',
-        flags: (await import('./commands/lifecycle.ts')).NODE_LIFECYCLE_FLAGS,
+        flags: (await import('./commands/cluster/lifecycle.ts')).NODE_LIFECYCLE_FLAGS,
       },
     ],
     chooseCluster: async (args) =>
       (await import('./local/meant-cluster.ts')).withMeantCluster('stop', args, { isAnnounced: true }),
-    run: async (args) => (await import('./commands/lifecycle.ts')).stopCommand(args),
+    run: async (args) => (await import('./commands/cluster/lifecycle.ts')).stopCommand(args),
   },
   status: {
     group: 'inspect',
@@ -142,11 +146,11 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '',
         example: 'kontiki status',
-        flags: (await import('./commands/status.ts')).STATUS_FLAGS,
+        flags: (await import('./commands/diagnosis/status.ts')).STATUS_FLAGS,
         notes: ["The exit code is 0 only if there is a leader. It only reads; 'kontiki check' tests the cluster."],
       },
     ],
-    run: async (args) => (await import('./commands/status.ts')).statusCommand(args),
+    run: async (args) => (await import('./commands/diagnosis/status.ts')).statusCommand(args),
     isReadOnly: true,
   },
   notify: {
@@ -168,11 +172,11 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '',
         example: 'kontiki doctor --quiet',
-        flags: (await import('./commands/doctor.ts')).DOCTOR_FLAGS,
+        flags: (await import('./commands/diagnosis/doctor.ts')).DOCTOR_FLAGS,
         notes: ['It also examines limits, and works without a cluster. The exit code is 1 on errors.'],
       },
     ],
-    run: async (args) => (await import('./commands/doctor.ts')).doctorCommand(args),
+    run: async (args) => (await import('./commands/diagnosis/doctor.ts')).doctorCommand(args),
     isReadOnly: true,
   },
   check: {
@@ -186,11 +190,11 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '',
         example: 'kontiki check',
-        flags: (await import('./commands/check.ts')).CLUSTER_CHECK_FLAGS,
+        flags: (await import('./commands/diagnosis/check.ts')).CLUSTER_CHECK_FLAGS,
         notes: ['It tests every node, and Services too. The exit code is 1 on a failure.'],
       },
     ],
-    run: async (args) => (await import('./commands/check.ts')).clusterCheckCommand(args),
+    run: async (args) => (await import('./commands/diagnosis/check.ts')).clusterCheckCommand(args),
   },
   report: {
     group: 'inspect',
@@ -202,11 +206,11 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '[FILE]',
         example: 'kontiki report',
-        flags: (await import('./commands/report.ts')).BUG_REPORT_FLAGS,
+        flags: (await import('./commands/diagnosis/report.ts')).BUG_REPORT_FLAGS,
         notes: ['The archive has versions, problems, settings and recent logs, and no keys.'],
       },
     ],
-    run: async (args) => (await import('./commands/report.ts')).bugReportCommand(args),
+    run: async (args) => (await import('./commands/diagnosis/report.ts')).bugReportCommand(args),
   },
   member: {
     group: 'members',
@@ -215,7 +219,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     besideKubectl: 'asks',
     summary: 'list, promote, demote or remove members',
     forms: async () => {
-      const { MEMBER_FLAGS, MEMBER_REMOVE_FLAGS } = await import('./commands/member.ts');
+      const { MEMBER_FLAGS, MEMBER_REMOVE_FLAGS } = await import('./commands/cluster/member.ts');
       return [
         {
           names: 'list',
@@ -243,7 +247,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/member.ts')).memberCommand(args),
+    run: async (args) => (await import('./commands/cluster/member.ts')).memberCommand(args),
   },
   role: {
     group: 'members',
@@ -252,7 +256,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     besideKubectl: 'asks',
     summary: "make this machine's node a server or an agent",
     forms: async () => {
-      const { NODE_ROLE_FLAGS } = await import('./commands/role.ts');
+      const { NODE_ROLE_FLAGS } = await import('./commands/cluster/role.ts');
       return [
         {
           names: 'agent',
@@ -269,7 +273,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/role.ts')).nodeRoleCommand(args),
+    run: async (args) => (await import('./commands/cluster/role.ts')).nodeRoleCommand(args),
   },
   'transfer-leader': {
     group: 'members',
@@ -281,10 +285,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '[NAME]',
         example: 'kontiki transfer-leader',
-        flags: (await import('./commands/member.ts')).MEMBER_FLAGS,
+        flags: (await import('./commands/cluster/member.ts')).MEMBER_FLAGS,
       },
     ],
-    run: async (args) => (await import('./commands/member.ts')).transferLeaderCommand(args),
+    run: async (args) => (await import('./commands/cluster/member.ts')).transferLeaderCommand(args),
   },
   'cluster-version': {
     group: 'members',
@@ -296,10 +300,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '[NUMBER]',
         example: 'kontiki cluster-version',
-        flags: (await import('./commands/member.ts')).MEMBER_FLAGS,
+        flags: (await import('./commands/cluster/member.ts')).MEMBER_FLAGS,
       },
     ],
-    run: async (args) => (await import('./commands/member.ts')).clusterVersionCommand(args),
+    run: async (args) => (await import('./commands/cluster/member.ts')).clusterVersionCommand(args),
   },
   join: {
     group: 'cluster',
@@ -310,11 +314,11 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: 'TOKEN@HOST:PORT',
         example: 'kontiki join "$(cat token)@192.0.2.1:6443"',
-        flags: (await import('./commands/join.ts')).JOIN_FLAGS,
+        flags: (await import('./commands/cluster/join.ts')).JOIN_FLAGS,
         notes: ["'kontiki token create' on a server prints a TOKEN; the example reads it from a file"],
       },
     ],
-    run: async (args) => (await import('./commands/join.ts')).joinCommand(args),
+    run: async (args) => (await import('./commands/cluster/join.ts')).joinCommand(args),
   },
   token: {
     group: 'members',
@@ -323,7 +327,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     besideKubectl: 'asks',
     summary: 'create, list or withdraw join tokens',
     forms: async () => {
-      const { TOKEN_COMMAND_FLAGS, TOKEN_CREATE_FLAGS } = await import('./commands/token.ts');
+      const { TOKEN_COMMAND_FLAGS, TOKEN_CREATE_FLAGS } = await import('./commands/access/token.ts');
       return [
         {
           names: 'create',
@@ -346,7 +350,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/token.ts')).tokenCommand(args),
+    run: async (args) => (await import('./commands/access/token.ts')).tokenCommand(args),
   },
   federation: {
     group: 'members',
@@ -367,10 +371,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '',
         example: 'kontiki join-token > token',
-        flags: (await import('./commands/lifecycle.ts')).NODE_LIFECYCLE_FLAGS,
+        flags: (await import('./commands/cluster/lifecycle.ts')).NODE_LIFECYCLE_FLAGS,
       },
     ],
-    run: async (args) => (await import('./commands/lifecycle.ts')).joinTokenCommand(args),
+    run: async (args) => (await import('./commands/cluster/lifecycle.ts')).joinTokenCommand(args),
   },
   kubeconfig: {
     group: 'access',
@@ -382,10 +386,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '',
         example: 'kontiki kubeconfig > live.kubeconfig',
-        flags: (await import('./commands/kubeconfig.ts')).KUBECONFIG_FLAGS,
+        flags: (await import('./commands/access/kubeconfig.ts')).KUBECONFIG_FLAGS,
       },
     ],
-    run: async (args) => (await import('./commands/kubeconfig.ts')).kubeconfigCommand(args),
+    run: async (args) => (await import('./commands/access/kubeconfig.ts')).kubeconfigCommand(args),
     isReadOnly: true,
   },
   secrets: {
@@ -395,7 +399,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     besideKubectl: 'asks',
     summary: 'manage the encryption of Secrets, or export the backup key',
     forms: async () => {
-      const { SECRETS_FLAGS, SECRETS_KEY_FLAGS } = await import('./commands/secrets.ts');
+      const { SECRETS_FLAGS, SECRETS_KEY_FLAGS } = await import('./commands/access/secrets.ts');
       return [
         {
           names: 'status',
@@ -453,7 +457,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/secrets.ts')).secretsCommand(args),
+    run: async (args) => (await import('./commands/access/secrets.ts')).secretsCommand(args),
   },
   access: {
     group: 'access',
@@ -462,7 +466,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     besideKubectl: 'asks',
     summary: 'create, list or withdraw kubeconfigs for users',
     forms: async () => {
-      const { ACCESS_COMMAND_FLAGS, ACCESS_CREATE_FLAGS } = await import('./commands/access.ts');
+      const { ACCESS_COMMAND_FLAGS, ACCESS_CREATE_FLAGS } = await import('./commands/access/access.ts');
       return [
         {
           names: 'create NAME',
@@ -484,7 +488,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/access.ts')).accessCommand(args),
+    run: async (args) => (await import('./commands/access/access.ts')).accessCommand(args),
   },
   certs: {
     group: 'access',
@@ -493,7 +497,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     besideKubectl: 'asks',
     summary: 'show when certificates expire, or rotate the trust roots',
     forms: async () => {
-      const { CERTS_FLAGS, CERTS_ROTATE_FLAGS } = await import('./commands/certs.ts');
+      const { CERTS_FLAGS, CERTS_ROTATE_FLAGS } = await import('./commands/access/certs.ts');
       return [
         {
           names: 'status',
@@ -509,7 +513,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/certs.ts')).certsCommand(args),
+    run: async (args) => (await import('./commands/access/certs.ts')).certsCommand(args),
   },
   snapshot: {
     group: 'data',
@@ -518,7 +522,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     summary: 'save or restore objects alone; prefer backup and restore',
     forms: async () => {
       const { SNAPSHOT_REHEARSE_FLAGS, SNAPSHOT_RESTORE_FLAGS, SNAPSHOT_SAVE_FLAGS, SNAPSHOT_VERIFY_FLAGS } =
-        await import('./commands/snapshot.ts');
+        await import('./commands/backup/snapshot.ts');
       return [
         {
           names: 'save FILE',
@@ -546,7 +550,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/snapshot.ts')).snapshotCommand(args),
+    run: async (args) => (await import('./commands/backup/snapshot.ts')).snapshotCommand(args),
   },
   backup: {
     group: 'data',
@@ -556,9 +560,9 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     isDaily: true,
     summary: 'back up objects and volumes to a folder or bucket',
     forms: async () => {
-      const { BACKUP_FLAGS, BACKUP_NOW_FLAGS } = await import('./commands/backup.ts');
-      const { BACKUP_SCHEDULE_FLAGS } = await import('./commands/backup-schedule.ts');
-      const { BACKUP_EXPORT_FLAGS } = await import('./commands/backup-export.ts');
+      const { BACKUP_FLAGS, BACKUP_NOW_FLAGS } = await import('./commands/backup/backup.ts');
+      const { BACKUP_SCHEDULE_FLAGS } = await import('./commands/backup/backup-schedule.ts');
+      const { BACKUP_EXPORT_FLAGS } = await import('./commands/backup/backup-export.ts');
       return [
         {
           names: 'schedule PLACE',
@@ -587,7 +591,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/backup.ts')).backupCommand(args),
+    run: async (args) => (await import('./commands/backup/backup.ts')).backupCommand(args),
   },
   restore: {
     group: 'data',
@@ -597,8 +601,8 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     isDaily: true,
     summary: 'restore a namespace or the whole cluster from a backup',
     forms: async () => {
-      const { RESTORE_NAMESPACE_FLAGS } = await import('./commands/restore.ts');
-      const { RESTORE_CLUSTER_FLAGS } = await import('./commands/restore-cluster.ts');
+      const { RESTORE_NAMESPACE_FLAGS } = await import('./commands/backup/restore.ts');
+      const { RESTORE_CLUSTER_FLAGS } = await import('./commands/backup/restore-cluster.ts');
       return [
         {
           names: 'NAMESPACE[/CLAIM]',
@@ -614,7 +618,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/restore.ts')).restoreCommand(args),
+    run: async (args) => (await import('./commands/backup/restore.ts')).restoreCommand(args),
   },
   recover: {
     group: 'data',
@@ -625,11 +629,11 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '[DIR ...]',
         example: 'kontiki recover .kontiki/n1',
-        flags: (await import('./commands/recover.ts')).RECOVER_FLAGS,
+        flags: (await import('./commands/cluster/recover.ts')).RECOVER_FLAGS,
         notes: ['DIR: the data directory of a surviving node'],
       },
     ],
-    run: async (args) => (await import('./commands/recover.ts')).recoverCommand(args),
+    run: async (args) => (await import('./commands/cluster/recover.ts')).recoverCommand(args),
   },
   wal: {
     group: 'data',
@@ -640,7 +644,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     },
     summary: "read or check a stopped node's log",
     forms: async () => {
-      const { WAL_DUMP_FLAGS, WAL_VERIFY_FLAGS } = await import('./commands/wal.ts');
+      const { WAL_DUMP_FLAGS, WAL_VERIFY_FLAGS } = await import('./commands/diagnosis/wal.ts');
       return [
         {
           names: 'dump [DIR]',
@@ -656,7 +660,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/wal.ts')).walCommand(args),
+    run: async (args) => (await import('./commands/diagnosis/wal.ts')).walCommand(args),
     isReadOnly: true,
   },
   actors: {
@@ -669,11 +673,11 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '',
         example: 'kontiki actors',
-        flags: (await import('./commands/actors.ts')).ACTORS_COMMAND_FLAGS,
+        flags: (await import('./commands/diagnosis/actors.ts')).ACTORS_COMMAND_FLAGS,
         notes: ['It shows what each waits for, and its last decisions and transitions.'],
       },
     ],
-    run: async (args) => (await import('./commands/actors.ts')).actorsCommand(args),
+    run: async (args) => (await import('./commands/diagnosis/actors.ts')).actorsCommand(args),
     isReadOnly: true,
   },
   why: {
@@ -686,10 +690,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: 'TYPE/NAME',
         example: 'kontiki why deploy/hello',
-        flags: (await import('./commands/why.ts')).WHY_COMMAND_FLAGS,
+        flags: (await import('./commands/diagnosis/why.ts')).WHY_COMMAND_FLAGS,
       },
     ],
-    run: async (args) => (await import('./commands/why.ts')).whyCommand(args),
+    run: async (args) => (await import('./commands/diagnosis/why.ts')).whyCommand(args),
     isReadOnly: true,
   },
   changes: {
@@ -701,10 +705,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '',
         example: 'kontiki changes --since 3h',
-        flags: (await import('./commands/changes.ts')).CHANGES_COMMAND_FLAGS,
+        flags: (await import('./commands/diagnosis/changes.ts')).CHANGES_COMMAND_FLAGS,
       },
     ],
-    run: async (args) => (await import('./commands/changes.ts')).changesCommand(args),
+    run: async (args) => (await import('./commands/diagnosis/changes.ts')).changesCommand(args),
     isReadOnly: true,
   },
   'can-i': {
@@ -716,10 +720,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: 'VERB RESOURCE [NAME]',
         example: 'kontiki can-i delete pods --as jane --why',
-        flags: (await import('./commands/can-i.ts')).CAN_I_FLAGS,
+        flags: (await import('./commands/access/can-i.ts')).CAN_I_FLAGS,
       },
     ],
-    run: async (args) => (await import('./commands/can-i.ts')).canICommand(args),
+    run: async (args) => (await import('./commands/access/can-i.ts')).canICommand(args),
     isReadOnly: true,
   },
   ui: {
@@ -738,7 +742,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: 'trace a connection or an Ingress request; start with why',
     forms: async () => {
-      const { NET_WHY_FLAGS } = await import('./commands/net.ts');
+      const { NET_WHY_FLAGS } = await import('./commands/diagnosis/net.ts');
       return [
         {
           names: 'why POD SERVICE:PORT|POD:PORT',
@@ -755,7 +759,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/net.ts')).netCommand(args),
+    run: async (args) => (await import('./commands/diagnosis/net.ts')).netCommand(args),
     isReadOnly: true,
   },
   image: {
@@ -800,8 +804,8 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     besideKubectl: 'asks',
     summary: 'list replicated volumes, and manage their replicas',
-    forms: async () => (await import('./commands/volume.ts')).VOLUME_USAGE_FORMS,
-    run: async (args) => (await import('./commands/volume.ts')).volumeCommand(args),
+    forms: async () => (await import('./commands/volume/volume.ts')).VOLUME_USAGE_FORMS,
+    run: async (args) => (await import('./commands/volume/volume.ts')).volumeCommand(args),
   },
   fault: {
     group: 'testing',
@@ -823,7 +827,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '',
         example: 'kontiki kill-leader',
-        flags: (await import('./commands/lifecycle.ts')).NODE_LIFECYCLE_FLAGS,
+        flags: (await import('./commands/cluster/lifecycle.ts')).NODE_LIFECYCLE_FLAGS,
         notes: [
           "The node stays down until 'kontiki start NAME'. After 'kontiki fault kill leader' it starts again by itself.",
         ],
@@ -831,23 +835,23 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     ],
     chooseCluster: async (args) =>
       (await import('./local/meant-cluster.ts')).withMeantCluster('kill-leader', args, { isAnnounced: true }),
-    run: async (args) => (await import('./commands/lifecycle.ts')).killLeaderCommand(args),
+    run: async (args) => (await import('./commands/cluster/lifecycle.ts')).killLeaderCommand(args),
   },
   server: {
     group: 'cluster',
     bundle: 'server',
     runsIn: 'host',
     summary: 'run one node in the foreground',
-    forms: async () => (await import('./commands/node-settings.ts')).nodeUsageForms('server'),
-    run: async (args, keepCode) => (await import('./commands/server.ts')).serverCommand(args, keepCode),
+    forms: async () => (await import('./commands/node/node-settings.ts')).nodeUsageForms('server'),
+    run: async (args, keepCode) => (await import('./commands/node/server.ts')).serverCommand(args, keepCode),
   },
   agent: {
     group: 'cluster',
     bundle: 'inherited',
     runsIn: 'host',
     summary: 'run one agent in the foreground; it only runs Pods',
-    forms: async () => (await import('./commands/node-settings.ts')).nodeUsageForms('agent'),
-    run: async (args) => (await import('./commands/agent.ts')).agentCommand(args),
+    forms: async () => (await import('./commands/node/node-settings.ts')).nodeUsageForms('agent'),
+    run: async (args) => (await import('./commands/node/agent.ts')).agentCommand(args),
   },
   'api-worker': {
     group: 'internal',
@@ -855,7 +859,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: 'internal, started by servers: an API worker',
     forms: [],
-    run: async () => (await import('./commands/api-worker.ts')).apiWorkerCommand(),
+    run: async () => (await import('./commands/companions/api-worker.ts')).apiWorkerCommand(),
   },
   'controller-process': {
     group: 'internal',
@@ -863,7 +867,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: 'internal, started by the leader: controllers and scheduler',
     forms: [],
-    run: async () => (await import('./commands/controller-process.ts')).controllerProcessCommand(),
+    run: async () => (await import('./commands/companions/controller-process.ts')).controllerProcessCommand(),
   },
   ingress: {
     group: 'internal',
@@ -871,7 +875,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: 'internal, started by nodes: the Ingress proxy',
     forms: [],
-    run: async () => (await import('./commands/ingress.ts')).ingressCommand(),
+    run: async () => (await import('./commands/companions/ingress.ts')).ingressCommand(),
   },
   'ingress-relay': {
     group: 'internal',
@@ -879,7 +883,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: 'internal, started by agents: keeps the Ingress ports open during a restart',
     forms: [],
-    run: async () => (await import('./commands/ingress-relay.ts')).ingressRelayCommand(),
+    run: async () => (await import('./commands/companions/ingress-relay.ts')).ingressRelayCommand(),
   },
   'backup-folder': {
     group: 'internal',
@@ -887,7 +891,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: 'internal, started by nodes: reads and writes a folder of backups',
     forms: [],
-    run: async () => (await import('./commands/backup-folder.ts')).backupFolderCommand(),
+    run: async () => (await import('./commands/companions/backup-folder.ts')).backupFolderCommand(),
   },
   'share-call': {
     group: 'internal',
@@ -895,7 +899,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: "internal, started by nodes: prepares a Pod's volume on a share",
     forms: [],
-    run: async () => (await import('./commands/share-call.ts')).shareCallCommand(),
+    run: async () => (await import('./commands/companions/share-call.ts')).shareCallCommand(),
   },
   'test-cluster': {
     group: 'internal',
@@ -903,7 +907,8 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: 'internal, started by run and startCluster: a throw-away cluster',
     forms: [],
-    run: async (args, keepCode) => (await import('./commands/test-cluster.ts')).testClusterCommand(args, keepCode),
+    run: async (args, keepCode) =>
+      (await import('./commands/cluster/test-cluster.ts')).testClusterCommand(args, keepCode),
   },
   'federation-relay': {
     group: 'internal',
@@ -923,10 +928,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '[POD]',
         example: 'kontiki logs --search timeout -l app=web --since 2h',
-        flags: (await import('./commands/logs.ts')).LOGS_FLAGS,
+        flags: (await import('./commands/diagnosis/logs.ts')).LOGS_FLAGS,
       },
     ],
-    run: async (args) => (await import('./commands/logs.ts')).logsCommand(args),
+    run: async (args) => (await import('./commands/diagnosis/logs.ts')).logsCommand(args),
     isReadOnly: true,
   },
   telemetry: {
@@ -935,7 +940,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: 'internal, started by nodes: the store for metrics and logs',
     forms: [],
-    run: async () => (await import('./commands/telemetry.ts')).telemetryCommand(),
+    run: async () => (await import('./commands/companions/telemetry.ts')).telemetryCommand(),
   },
   volumes: {
     group: 'internal',
@@ -943,7 +948,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: 'internal, started by nodes: the server for replicated volumes',
     forms: [],
-    run: async (args) => (await import('./commands/volumes.ts')).volumeProcessCommand(args),
+    run: async (args) => (await import('./commands/companions/volumes.ts')).volumeProcessCommand(args),
   },
   config: {
     group: 'cluster',
@@ -954,10 +959,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: 'check FILE',
         example: 'kontiki config check .kontiki/n1.yaml',
-        flags: (await import('./commands/check-settings.ts')).CONFIG_CHECK_FLAGS,
+        flags: (await import('./commands/node/check-settings.ts')).CONFIG_CHECK_FLAGS,
       },
     ],
-    run: async (args) => (await import('./commands/check-settings.ts')).checkSettingsCommand(args),
+    run: async (args) => (await import('./commands/node/check-settings.ts')).checkSettingsCommand(args),
   },
   migrate: {
     group: 'cluster',
@@ -1012,7 +1017,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: "upgrade this machine's node, and roll back if that fails",
     forms: async () => {
-      const { UPGRADE_FLAGS, UPGRADE_PLAN_FLAGS } = await import('./commands/upgrade.ts');
+      const { UPGRADE_FLAGS, UPGRADE_PLAN_FLAGS } = await import('./commands/cluster/upgrade.ts');
       return [
         {
           names: 'FILE',
@@ -1028,7 +1033,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
         },
       ];
     },
-    run: async (args) => (await import('./commands/upgrade.ts')).upgradeCommand(args),
+    run: async (args) => (await import('./commands/cluster/upgrade.ts')).upgradeCommand(args),
   },
   uninstall: {
     group: 'cluster',
@@ -1039,10 +1044,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       {
         names: '',
         example: 'kontiki uninstall --dry-run',
-        flags: (await import('./commands/uninstall.ts')).UNINSTALL_FLAGS,
+        flags: (await import('./commands/cluster/uninstall.ts')).UNINSTALL_FLAGS,
       },
     ],
-    run: async (args) => (await import('./commands/uninstall.ts')).uninstallCommand(args),
+    run: async (args) => (await import('./commands/cluster/uninstall.ts')).uninstallCommand(args),
   },
   completion: {
     group: 'program',

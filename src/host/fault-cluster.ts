@@ -30,7 +30,7 @@ export async function faultClusterParts(
   // endpoints, which they would not on a machine of their own. So the others never ask for that role.
   if ((labels?.[CLIENT_NODE_LABEL] ?? name) !== name)
     ports.dataplane = { ...plain.dataplane, acquire: () => new Promise(() => undefined) };
-  const { missingHere } = await import('#src/volumes/process/device.ts');
+  const { missingHere } = await import('#src/volumes/process/devices/device.ts');
   // Where replicated volumes cannot run, claims stay local, and only the faults of disks are refused.
   if (missingHere() !== undefined) return { ports, manifests: readManifests };
   return {

@@ -2,7 +2,7 @@
  * Starts the process of a throw-away cluster, for `kontiki run` and `startCluster`. That process has its own session,
  * and cleans up when its standard input closes. The kernel closes the pipe however this process exits, so even `kill
  * -9` of the whole process group leaves nothing behind.
- * Read next: launch.d.cts (the messages), src/cli/commands/test-cluster.ts (the other side).
+ * Read next: launch.d.cts (the messages), src/cli/commands/cluster/test-cluster.ts (the other side).
  */
 const { spawn } = require('node:child_process');
 const { randomBytes } = require('node:crypto');

@@ -119,7 +119,7 @@ export interface VolumeSnapshotRecord {
    */
   mark?: number;
   /**
-   * True if the snapshot's data is no longer needed. The copies keep only its checksums (process/bookmark.ts), so it cannot
+   * True if the snapshot's data is no longer needed. The copies keep only its checksums (process/snapshots/bookmark.ts), so it cannot
    * be read, but a later snapshot can still be read as the differences from it.
    */
   isReleased?: true;

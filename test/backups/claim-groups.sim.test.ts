@@ -7,7 +7,7 @@ import { computeBackupCoverage } from '#src/backups/coverage.ts';
 import { betweenRestores } from '#src/backups/restore/restore-lease.ts';
 import { planRestore, type RestoreOptions } from '#src/backups/restore/restore.ts';
 import { pause } from '#src/base/loop.ts';
-import { formatRestorePlan } from '#src/cli/commands/restore.ts';
+import { formatRestorePlan } from '#src/cli/commands/backup/restore.ts';
 import { type Backup, claimText, dying, podSpecText, RestoreWorld, workloadText } from './restore-world.ts';
 
 const podText = (name: string, claims: string[]): string =>

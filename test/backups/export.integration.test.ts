@@ -8,7 +8,7 @@ import { createDirectoryBackupTarget } from '#src/backups/places/directory-targe
 import { uploadVolumeBackup } from '#src/backups/write/volume-packer.ts';
 import { deriveVolumeBackupKey } from '#src/backups/format/volumes.ts';
 import { PROGRAM_ROOT } from '#src/local/bundles.ts';
-import { loadClusterBackup } from '#src/cli/commands/restore-cluster-plan.ts';
+import { loadClusterBackup } from '#src/cli/commands/backup/restore-cluster-plan.ts';
 import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { compression, crypto } from './memory-place.ts';

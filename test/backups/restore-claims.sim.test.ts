@@ -9,7 +9,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
-import { formatRestorePlan } from '#src/cli/commands/restore.ts';
+import { formatRestorePlan } from '#src/cli/commands/backup/restore.ts';
 import { computeBackupCoverage } from '#src/backups/coverage.ts';
 import { restorableKinds } from '#src/backups/restore/namespace.ts';
 import { rehearseRestore } from '#src/backups/check/rehearsals.ts';

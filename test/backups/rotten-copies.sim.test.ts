@@ -12,11 +12,11 @@ import { readVolumeBackupContent } from '#src/backups/format/volume-content.ts';
 import { readVolumeBackupIndex } from '#src/backups/format/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
-import { CHECKSUMS_FILE } from '#src/volumes/process/checksum-epochs.ts';
-import { createChecksumPageCache } from '#src/volumes/process/checksum-file.ts';
-import { CHECKSUM_SLOT_BYTES } from '#src/volumes/process/checksum-page.ts';
+import { CHECKSUMS_FILE } from '#src/volumes/process/checksums/checksum-epochs.ts';
+import { createChecksumPageCache } from '#src/volumes/process/checksums/checksum-file.ts';
+import { CHECKSUM_SLOT_BYTES } from '#src/volumes/process/checksums/checksum-page.ts';
 import { createLinuxVolumeStoragePorts } from '#src/volumes/process/linux.ts';
-import { LocalVolumeCopy } from '#src/volumes/process/local-copy.ts';
+import { LocalVolumeCopy } from '#src/volumes/process/copies/local-copy.ts';
 import type { VolumeRecord, VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import {
   type MessageToVolumeCopy,

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { createLab, eventually, type Output } from '#test/support/lab.ts';
 import { onPath } from '#test/support/on-path.ts';
 import { median, row, titles } from './load.ts';

@@ -9,7 +9,7 @@
  */
 import { join } from 'node:path';
 import type { ScheduledBackupStatus } from '#src/cli/local/backups.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { createLab, createLabWithoutTurn, type Lab, type Output } from '#test/support/lab.ts';
 import { deployDatabase, hasPostgres } from './database.ts';
 import { median, row, titles } from './load.ts';

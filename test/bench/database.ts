@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { background, createLab, eventually, type Lab } from '#test/support/lab.ts';
 import { loseMachine } from '#test/support/lost-machine.ts';
 import { median, percentile } from './load.ts';

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import type { ClusterStatus } from '#src/cli/commands/status.ts';
+import type { ClusterStatus } from '#src/cli/commands/diagnosis/status.ts';
 import { median, memoryMb, row, titles } from './load.ts';
 import { cpuOf, othersCpuSeconds, processesOf, sharedMemoryOf } from './processes.ts';
 

@@ -15,7 +15,7 @@ import {
   type ClusterTopology,
 } from '#src/local/layout.ts';
 import { runningNodePid, type spawnServer } from '#src/local/processes.ts';
-import { fetchClusterStatus } from '#src/cli/commands/status.ts';
+import { fetchClusterStatus } from '#src/cli/commands/diagnosis/status.ts';
 import type { ClientCredentials } from '#src/cluster/cluster.ts';
 import { connectWireClient } from '#src/consensus/wire/client-links.ts';
 import { createClock } from '#src/drivers/clock.ts';

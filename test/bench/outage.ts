@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { loopDevicesBelow, missingHere } from '#src/volumes/process/device.ts';
+import { loopDevicesBelow, missingHere } from '#src/volumes/process/devices/device.ts';
 import { eventually } from '#test/support/lab.ts';
 import { createMachines, type Machine, type Machines, whyNoMachines } from '#test/support/machines.ts';
 import { postgresFolder } from './database.ts';

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { fetchClusterStatus } from '#src/cli/commands/status.ts';
+import { fetchClusterStatus } from '#src/cli/commands/diagnosis/status.ts';
 import { KUBERNETES_DEFAULT_TIMINGS } from '#src/node/settings/times.ts';
 import { startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { startKontiki } from './kontiki.ts';

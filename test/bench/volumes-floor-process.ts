@@ -7,8 +7,8 @@
 import { once } from 'node:events';
 import { fdatasyncSync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { mountFuse } from '#src/volumes/process/device.ts';
-import { FUSE_FILE_ERRNO, FuseFile, openFuse } from '#src/volumes/process/fuse.ts';
+import { mountFuse } from '#src/volumes/process/devices/device.ts';
+import { FUSE_FILE_ERRNO, FuseFile, openFuse } from '#src/volumes/process/devices/fuse.ts';
 
 /** A message is an offset (f64), a length (u32) and that much data. A length of 0 is a flush, answered with one byte. */
 const HEAD_BYTES = 12;

@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { attach, cleanUp, format, mountDevice, unmount } from '#src/volumes/process/device.ts';
+import { attach, cleanUp, format, mountDevice, unmount } from '#src/volumes/process/devices/device.ts';
 
 const PROGRAM = join(import.meta.dirname, 'volumes-floor-process.ts');
 const START_MS = 30_000;

@@ -20,7 +20,7 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { loopDevicesBelow } from '#src/volumes/process/device.ts';
+import { loopDevicesBelow } from '#src/volumes/process/devices/device.ts';
 import type { VolumeWorld } from '../volumes/process-world.ts';
 import { row, titles } from './load.ts';
 

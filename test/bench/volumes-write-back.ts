@@ -1,5 +1,5 @@
 /**
- * Measures what the sync of each second costs (src/volumes/process/write-back.ts), and what the mount option `sync` costs.
+ * Measures what the sync of each second costs (src/volumes/process/devices/write-back.ts), and what the mount option `sync` costs.
  * The control is a replicated volume with Linux's own write-back. All are on the same two processes, in alternating rounds.
  */
 import { execFile } from 'node:child_process';

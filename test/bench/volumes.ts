@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { runVolumeCommand } from '#src/volumes/process/commands.ts';
-import { format, missingHere, mountDevice, unmount } from '#src/volumes/process/device.ts';
+import { format, missingHere, mountDevice, unmount } from '#src/volumes/process/devices/device.ts';
 import { type VolumeNode, VolumeWorld } from '../volumes/process-world.ts';
 import { hasPostgres, pgbenchRates } from './database.ts';
 import { comparisonRows } from './volumes-comparison.ts';

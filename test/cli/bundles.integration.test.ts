@@ -98,8 +98,8 @@ test('the command table, which every start reads, loads no other module', (t) =>
 
 test('the telemetry process, which every node starts, does not import the kubelet', (t) => {
   const loading = readImports(PROGRAM_ROOT, ['src', 'actors']).noticing(['src/kubelet/kubelet.ts']);
-  t.true(loading.has('src/cli/commands/agent.ts'));
-  t.false(loading.has('src/cli/commands/telemetry.ts'));
+  t.true(loading.has('src/cli/commands/node/agent.ts'));
+  t.false(loading.has('src/cli/commands/companions/telemetry.ts'));
 });
 
 test("a server's V8 flags keep Node's built-in code cache usable", (t) => {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
-import { formatClusterChanges } from '#src/cli/commands/changes.ts';
+import { formatClusterChanges } from '#src/cli/commands/diagnosis/changes.ts';
 import type { HistoryDiffResponse } from '#src/dashboard/answers.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { diffObjectFields, createObjectHistory } from '#src/dashboard/past/past.ts';

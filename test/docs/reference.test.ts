@@ -35,7 +35,12 @@ test('node-settings.md shows the table of settings; test/scripts/node-settings.t
 
 test('checks.md lists every check of kontiki doctor, every test of kontiki check and every file of kontiki report', (t) => {
   const examinations = readdirSync(new URL('src/host/examination/', root)).map((name) => `host/examination/${name}`);
-  const others = ['health/examination.ts', 'cluster/findings.ts', 'cli/commands/doctor.ts', 'cli/machine/preflight.ts'];
+  const others = [
+    'health/examination.ts',
+    'cluster/findings.ts',
+    'cli/commands/diagnosis/doctor.ts',
+    'cli/machine/preflight.ts',
+  ];
   const code = [...examinations, ...others].map((path) => read(`src/${path}`)).join('\n');
   const checks = all(code, /\b(?:check: |check = |part\()['`]([^'`]+)/g).map((name) =>
     name.replace(/\$\{.*/, name.startsWith('port ') ? 'NUMBER' : 'NAME'),

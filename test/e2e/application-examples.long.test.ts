@@ -6,7 +6,7 @@ import { readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { loadApplicationExperiment } from '#src/cli/lab/application/command.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { HELM } from '#test/support/charts.ts';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeEtcdImage, provideEtcdImage } from '#test/support/etcd-image.ts';

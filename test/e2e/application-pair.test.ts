@@ -1,7 +1,7 @@
 /** One of the shipped experiments on an application, with its real programs. application-examples.long.test.ts has all. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { HELM } from '#test/support/charts.ts';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeEtcdImage, provideEtcdImage } from '#test/support/etcd-image.ts';

@@ -6,7 +6,7 @@ import { hash } from 'node:crypto';
 import { closeSync, globSync, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { BackupListResponse } from '#src/backups/restore/restore-requests.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { canMakeNetns, createLab, eventually, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { onPath } from '#test/support/on-path.ts';

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { clusterFileLayoutOf, readNodeContainerInfo } from '#src/local/layout.ts';
 import { buildTarArchive } from '#src/drivers/engines/tar.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { fileEntry } from '#test/support/image-archives.ts';
 import { background, canMakeNetns, createLab, eventually, type Lab, type Output, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';

@@ -2,7 +2,7 @@
 import type { ExecutionContext } from 'ava';
 import { formatCheckReport, type ClusterCheckReport } from '#src/cli/check/results.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { background, canMakeNetns, createLab, eventually, kubectlPath, MAIN, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 

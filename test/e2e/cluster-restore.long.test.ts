@@ -5,7 +5,7 @@
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test from 'ava';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { background, canMakeNetns, eventually, PROJECT, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';

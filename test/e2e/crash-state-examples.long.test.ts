@@ -7,7 +7,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { loadApplicationExperiment } from '#src/cli/lab/application/command.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { installPackage, npmPath } from '#test/support/installed-package.ts';
 import { canMakeFullLab, createLab, FULL_LAB, type LabOptions, PROJECT } from '#test/support/lab.ts';

@@ -6,7 +6,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ScheduledBackupStatus } from '#src/cli/local/backups.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { hasPostgres } from '#test/bench/database.ts';
 import { commandLineOf, processesOf } from '#test/bench/processes.ts';
 import { background, canMakeFullLab, createLab, eventually, type Lab, type Output } from '#test/support/lab.ts';

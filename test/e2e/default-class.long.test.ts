@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 

@@ -5,7 +5,7 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { canMakeFullLab, createLab, FULL_LAB, PROJECT, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isLong } from '#test/sim/seeds.ts';

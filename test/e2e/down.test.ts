@@ -6,7 +6,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { ClusterStatus } from '#src/cli/commands/status.ts';
+import type { ClusterStatus } from '#src/cli/commands/diagnosis/status.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { clusterNetDevicePrefix } from '#src/drivers/dataplane/devices.ts';
 import { clusterNftTableName } from '#src/drivers/dataplane/service-nftables.ts';

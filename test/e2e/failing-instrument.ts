@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { background, canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, MAIN } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 

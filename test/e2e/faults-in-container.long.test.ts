@@ -1,7 +1,7 @@
 /** Every fault of the table acts for a user without root, whose nodes run in a container. cgroups-v2.long.test.ts adds the other cgroups. */
 import test from 'ava';
 import { FAULT_TABLE, faultKindsWith } from '#src/base/fault-table.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';

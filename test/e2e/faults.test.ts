@@ -1,6 +1,6 @@
 /** `kontiki fault` on two real nodes, judged by what the programs in the Pods see. */
 import test from 'ava';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import {
   background,
   canMakeFullLab,

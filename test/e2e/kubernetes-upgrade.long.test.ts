@@ -1,7 +1,7 @@
 /** Three real nodes go from 0.5.0, which serves Kubernetes 1.36, to this release, one at a time. */
 import { join } from 'node:path';
 import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
-import { REVISION_ANNOTATION } from '#src/server/registry/shipped-definitions.ts';
+import { REVISION_ANNOTATION } from '#src/server/registry/extensions/shipped-definitions.ts';
 import { hasCommit, unpackRelease } from '#test/support/earlier-release.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, MAIN, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';

@@ -1,7 +1,7 @@
 /** An experiment's clients and its judge live through faults that take nodes away, for a user without root. */
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeFullLab, createLab, FULL_LAB, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';

@@ -1,7 +1,7 @@
 /** Each ready-made client of `lab try` on a real server. The engine must have the images that .ci/images builds. */
 import { join } from 'node:path';
 import type { ReadyClientName } from '#src/lab/application/ready-clients.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeFullLab, createLab, FULL_LAB } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';

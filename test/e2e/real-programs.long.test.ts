@@ -1,6 +1,6 @@
 /** The rows of docs/reference/real-programs.md that have files of their own. The engine must have the images that .ci/images builds. */
 import { join } from 'node:path';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeFullLab, createLab, FULL_LAB, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';

@@ -7,7 +7,7 @@ import { createServer, type Server } from 'node:net';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { isFault } from '#src/base/fault.ts';
-import { readNodeStartOptions } from '#src/cli/commands/node-start.ts';
+import { readNodeStartOptions } from '#src/cli/commands/node/node-start.ts';
 import { background, createLab, eventually, MAIN, type Lab } from '#test/support/lab.ts';
 import { has } from '#test/support/needs.ts';
 import { onPath } from '#test/support/on-path.ts';

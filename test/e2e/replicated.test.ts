@@ -13,7 +13,7 @@ import { createQuickLab } from '#test/support/quick-commands.ts';
 import { s3ServerProgram } from '#test/support/s3-servers.ts';
 import { bringShopBack, closeShop, moveShop } from './restored.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { livePathsBelow } from '#test/support/live-tree.ts';
 
 /**

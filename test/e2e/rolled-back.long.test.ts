@@ -8,7 +8,7 @@ import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import { hasCommit, unpackRelease } from '#test/support/earlier-release.ts';
 import { canMakeNetns, eventually, type Lab, type Output } from '#test/support/lab.ts';

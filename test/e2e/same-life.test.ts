@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
 import { clusterFileLayoutOf, readLocalTopology } from '#src/local/layout.ts';
 import { HTTP_IDLE_TIMEOUTS } from '#src/drivers/http/idle-connections.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { isLong } from '#test/sim/seeds.ts';
 import { hasEngine } from '#test/support/engine.ts';
 import { background, canMakeFullLab, createLab, eventually, FULL_LAB, MAIN, type Lab } from '#test/support/lab.ts';

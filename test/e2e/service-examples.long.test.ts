@@ -1,7 +1,7 @@
 /** The shipped experiments on services, and `lab try` with a URL. The engine must have redis:7, or be able to pull it. */
 import { readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { installPackage, npmPath } from '#test/support/installed-package.ts';
 import { canMakeFullLab, createLab, FULL_LAB } from '#test/support/lab.ts';

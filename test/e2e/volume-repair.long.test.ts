@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { createPluginCalls } from '#src/drivers/plugins/calls.ts';
-import { loopDevicesBelow, missingHere } from '#src/volumes/process/device.ts';
+import { loopDevicesBelow, missingHere } from '#src/volumes/process/devices/device.ts';
 import { canMakeFullLab, eventually, FULL_LAB, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';

@@ -21,7 +21,7 @@ import {
   volumeSafeguardsWithBug,
   type VolumeRecordPlantedBug,
 } from '#src/volumes/replication/safeguards.ts';
-import { VolumeWriteBack } from '#src/volumes/process/write-back.ts';
+import { VolumeWriteBack } from '#src/volumes/process/devices/write-back.ts';
 import { suiteSeed } from '#test/sim/seeds.ts';
 
 const SETUP: VolumeProcessSimSetup = {

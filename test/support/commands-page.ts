@@ -5,7 +5,7 @@ import { describeCommands } from '#src/cli/cli.ts';
 import { flagHelpRows } from '#src/cli/help.ts';
 import { DATA_FLAG, type FlagTable, JSON_FLAG } from '#src/cli/usage.ts';
 import type { CommandUsageForm } from '#src/cli/usage-forms.ts';
-import { WHY_COMMAND_FLAGS } from '#src/cli/commands/why.ts';
+import { WHY_COMMAND_FLAGS } from '#src/cli/commands/diagnosis/why.ts';
 
 /** The common flags, which are documented once at the top of the page. */
 const COMMON: FlagTable = { data: DATA_FLAG, json: JSON_FLAG, kubeconfig: WHY_COMMAND_FLAGS.kubeconfig };

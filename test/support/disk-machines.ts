@@ -20,7 +20,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { loopDevicesBelow, missingHere } from '#src/volumes/process/device.ts';
+import { loopDevicesBelow, missingHere } from '#src/volumes/process/devices/device.ts';
 import { unpackRelease } from './earlier-release.ts';
 import { canMakeNetns, eventually, inherited, kubectlPath, MAIN, type Output } from './lab.ts';
 import { PREFIX, reap, removeTree } from './reap.ts';

@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { DataplaneLock } from '#src/drivers/dataplane/ownership.ts';
 import { resolveDockerEngineAddress } from '#src/drivers/docker/engine-address.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import type { ClusterStatus } from '#src/cli/commands/status.ts';
+import type { ClusterStatus } from '#src/cli/commands/diagnosis/status.ts';
 import type { NodeTimingSettings } from '#src/node/settings/config.ts';
 import { shareCompiled } from './compiled.ts';
 import { supportedKubectl } from './kubectls.ts';

@@ -12,16 +12,20 @@ import type { Client, Write } from '#src/client/client.ts';
 import { createSimLog } from '#src/sim/log.ts';
 import { decodeStoredObject, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { StoreQuota } from '#src/server/registry/store-quota.ts';
-import { commitWrite, commitWrites } from '#src/server/registry/commit.ts';
-import { listConvertedObjects, readConvertedObject, watchConvertedObjects } from '#src/server/registry/conversion.ts';
+import { commitWrite, commitWrites } from '#src/server/registry/writes/commit.ts';
+import {
+  listConvertedObjects,
+  readConvertedObject,
+  watchConvertedObjects,
+} from '#src/server/registry/extensions/conversion.ts';
 import { requireKind, type ServedKinds } from '#src/server/registry/served-kinds.ts';
 import type { RegistryCore } from '#src/server/registry/core.ts';
 import { EventLoopTurnQueue } from '#src/base/turns.ts';
-import { WATCHES_PER_TURN_MAX } from '#src/server/registry/watch.ts';
+import { WATCHES_PER_TURN_MAX } from '#src/server/registry/reads/watch.ts';
 import { inProcessClient } from '#src/server/registry/in-process-client.ts';
 import { objectStoreKey } from '#src/server/registry/keys.ts';
-import type { ApiWritePlan, ApiWritePlanner } from '#src/server/registry/plan.ts';
-import { DecodedObjectCache, type NamedObject } from '#src/server/registry/raw.ts';
+import type { ApiWritePlan, ApiWritePlanner } from '#src/server/registry/writes/plan.ts';
+import { DecodedObjectCache, type NamedObject } from '#src/server/registry/reads/raw.ts';
 import { alreadyExistsError, notFoundError } from '#src/server/registry/refusals.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/sim/clock.ts';

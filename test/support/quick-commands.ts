@@ -6,7 +6,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { ClusterStatus } from '#src/cli/commands/status.ts';
+import type { ClusterStatus } from '#src/cli/commands/diagnosis/status.ts';
 import type { Answered, Asked } from './command-line.ts';
 import { createLab, inherited, PROJECT, type Lab, type LabOptions, type Output } from './lab.ts';
 

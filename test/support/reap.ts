@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { secretFolderOf } from '#src/drivers/volumes/secret-memory.ts';
-import { loopDevicesBelow } from '#src/volumes/process/device.ts';
+import { loopDevicesBelow } from '#src/volumes/process/devices/device.ts';
 
 /** The prefix of the names of all of a run's resources, followed by the pid of its test file. */
 export const PREFIX = 'kt-e2e-';

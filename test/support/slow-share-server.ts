@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { mountFuse } from '#src/volumes/process/device.ts';
+import { mountFuse } from '#src/volumes/process/devices/device.ts';
 
 export interface ShareBehaviour {
   delayMs: number;

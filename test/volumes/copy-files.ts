@@ -1,9 +1,9 @@
 /** Test fixture: the files of one volume copy on the real disk. */
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { createClock } from '#src/drivers/clock.ts';
-import { createChecksumPageCache } from '#src/volumes/process/checksum-file.ts';
-import { VolumeCopyFiles } from '#src/volumes/process/copy-files.ts';
-import { CopyDamage } from '#src/volumes/process/damage.ts';
+import { createChecksumPageCache } from '#src/volumes/process/checksums/checksum-file.ts';
+import { VolumeCopyFiles } from '#src/volumes/process/copies/copy-files.ts';
+import { CopyDamage } from '#src/volumes/process/checksums/damage.ts';
 import { createLinuxVolumeStoragePorts } from '#src/volumes/process/linux.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 

@@ -3,7 +3,7 @@ import { duplexPair } from 'node:stream';
 import test from 'ava';
 import { requestVolumeContent, serveVolumeContentRequest } from '#src/drivers/volume-content-stream.ts';
 import { emptyRegion } from '#src/volumes/process/blocks.ts';
-import { extentsOf } from '#src/volumes/process/extents.ts';
+import { extentsOf } from '#src/volumes/process/snapshots/extents.ts';
 import { BLOCK_STATE } from '#src/volumes/replication/block-checksums.ts';
 
 test('lost blocks reach the reader as marked zeros, between the intact blocks of their region', async (t) => {

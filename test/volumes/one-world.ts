@@ -3,7 +3,7 @@
  * starting a process takes longer than most tests.
  */
 import test, { type ExecutionContext } from 'ava';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { hasCapability, isPrivilegedRoot } from '#test/support/privileges.ts';
 import { needs } from '../support/needs.ts';
 import { VolumeWorld, type VolumeNode } from './process-world.ts';

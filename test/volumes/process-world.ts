@@ -16,7 +16,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createPluginCalls } from '#src/drivers/plugins/calls.ts';
 import { createVolumeProcess } from '#src/drivers/volume-process.ts';
 import type { ReportedVolumeState } from '#src/volumes/process/control.ts';
-import { cleanUp, listMountPoints } from '#src/volumes/process/device.ts';
+import { cleanUp, listMountPoints } from '#src/volumes/process/devices/device.ts';
 import type { VolumeTlsCredentials } from '#src/base/ports/volume-network.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createVolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';

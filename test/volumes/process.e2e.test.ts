@@ -28,16 +28,21 @@ import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
 import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
-import { cleanUp, trim } from '#src/volumes/process/device.ts';
+import { cleanUp, trim } from '#src/volumes/process/devices/device.ts';
 import { releaseBuffer } from '#src/volumes/process/buffer-pool.ts';
-import { FuseRequestBuffers } from '#src/volumes/process/fuse.ts';
-import { trimVolume } from '#src/volumes/process/trim.ts';
-import { RemovedVolumeCopies } from '#src/volumes/process/removed-copies.ts';
+import { FuseRequestBuffers } from '#src/volumes/process/devices/fuse.ts';
+import { trimVolume } from '#src/volumes/process/devices/trim.ts';
+import { RemovedVolumeCopies } from '#src/volumes/process/copies/removed-copies.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import { createLinuxVolumeProcessPorts } from '#src/volumes/process/linux.ts';
-import { FILES_LINK, VOLUME_LINK_PROTOCOL, VolumeLinks, type VolumeLinkEvents } from '#src/volumes/process/links.ts';
+import {
+  FILES_LINK,
+  VOLUME_LINK_PROTOCOL,
+  VolumeLinks,
+  type VolumeLinkEvents,
+} from '#src/volumes/process/links/links.ts';
 import { openCopyFiles } from './copy-files.ts';
 import { HISTORY_STORIES } from './histories.ts';
 import { inWorld, MAY_GROW, real } from './one-world.ts';

@@ -12,8 +12,8 @@ import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { hashSimBlock } from '#src/search/worlds/volumes/process/files.ts';
-import { CopyDamage } from '#src/volumes/process/damage.ts';
-import { ReceivedVolumeSnapshots } from '#src/volumes/process/received-snapshots.ts';
+import { CopyDamage } from '#src/volumes/process/checksums/damage.ts';
+import { ReceivedVolumeSnapshots } from '#src/volumes/process/snapshots/received-snapshots.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 
 const MB = 1024 ** 2;

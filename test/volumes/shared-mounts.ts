@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
-import { unmount } from '#src/volumes/process/device.ts';
+import { unmount } from '#src/volumes/process/devices/device.ts';
 import { createSharedVolumePorts } from '#src/volumes/shared/linux/machine.ts';
 import { SharedVolumeMount } from '#src/volumes/shared/mount.ts';
 import {

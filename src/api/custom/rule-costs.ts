@@ -26,7 +26,7 @@ interface Cost {
 export function checkCelRuleCosts(causes: ValidationCauses, root: CelRuleTree, path: string): void {
   const costs = [...costsOf(root, path, 1, true)];
   // The messages contain no numbers, so that an unchanged stored rule yields the same validation cause when another
-  // part of the schema changes. Ratcheting relies on that (src/server/registry/ratchet.ts).
+  // part of the schema changes. Ratcheting relies on that (src/server/registry/writes/ratchet.ts).
   for (const { field, what, units } of costs)
     if (units > RULE_COST_MAX) causes.forbidden(field, `estimated ${what} cost exceeds budget; ${ADVICE}`);
   if (costs.reduce((sum, { units }) => sum + units, 0) <= SCHEMA_COST_MAX) return;

@@ -1,7 +1,7 @@
 /**
  * What is stored only since a version of Kubernetes, by that minor version. A node of an earlier release would drop such
  * a field in its next write, and would not act on such a kind, so they wait until all nodes are upgraded
- * (src/server/registry/version-gates.ts). An upgrade may skip releases, so entries are never removed.
+ * (src/server/registry/writes/version-gates.ts). An upgrade may skip releases, so entries are never removed.
  */
 import type { ApiKind } from '../kind.ts';
 import { FieldSearch, type FoundField } from './field-search.ts';

@@ -5,7 +5,7 @@ import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
 import { type LoadedImage, parseLoadedImages } from '#src/client/loaded-images.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { objectStoreKey } from '#src/server/registry/keys.ts';
-import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
+import { decodeObjectAsKind } from '#src/server/registry/reads/raw.ts';
 import type { StoreValueDecryptor } from './encrypted-values.ts';
 
 const CONFIG_MAP = BUILT_IN_KINDS.find(({ kind }) => kind === 'ConfigMap')!;

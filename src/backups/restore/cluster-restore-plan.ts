@@ -30,7 +30,7 @@ import { listNodeRecords } from '#src/cluster/record-data.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectKeyRange, objectStoreKey } from '#src/server/registry/keys.ts';
-import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
+import { decodeObjectAsKind } from '#src/server/registry/reads/raw.ts';
 import { isBackupSnapshot, type VolumeRecord } from '#src/volumes/record.ts';
 import { listVolumeRecords } from '#src/volumes/records/records.ts';
 import type { BackupVolumePresence } from './choose-backup.ts';

@@ -11,7 +11,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { LoadedImage } from '#src/client/loaded-images.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 import { objectKeyRange } from '#src/server/registry/keys.ts';
-import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
+import { decodeObjectAsKind } from '#src/server/registry/reads/raw.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { BackupHeader, VerifiedBackup } from '../format/backup.ts';
 import { loadStoreFromBackup } from '../format/read-store.ts';

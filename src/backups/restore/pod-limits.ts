@@ -17,7 +17,7 @@ import {
   toQuotaUnits,
 } from '#src/server/registry/admission/quota-usage.ts';
 import { describeUnnamedQuotaResources } from '#src/server/registry/admission/resource-quota.ts';
-import type { NamedObject } from '#src/server/registry/raw.ts';
+import type { NamedObject } from '#src/server/registry/reads/raw.ts';
 import type { ObjectWithKind } from './namespace.ts';
 
 const POD = requireBuiltInKind('', 'v1', 'pods');

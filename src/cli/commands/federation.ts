@@ -20,7 +20,7 @@ import {
   UsageError,
 } from '../usage.ts';
 import type { CommandUsageForms } from '../usage-forms.ts';
-import { parseValiditySeconds } from './token.ts';
+import { parseValiditySeconds } from './access/token.ts';
 import { FederationRelay } from '#src/federation/relay/relay.ts';
 import { connectToParent } from '#src/drivers/confinement/channel.ts';
 import { startIdleGc } from '#src/host/idle-gc.ts';
@@ -161,7 +161,7 @@ export async function federationCommand(args: string[]): Promise<number> {
     const flags = readFlags(rest, FEDERATION_WITNESS_FLAGS, 'optional');
     const { data, as } = FEDERATION_WITNESS_FLAGS;
     const given = { data: readTextFlag(flags, 'data', data.default), as: readTextFlag(flags, 'as', as.default) };
-    return await (await import('./federation-witness.ts')).runFederationWitness(flags, given);
+    return await (await import('./companions/federation-witness.ts')).runFederationWitness(flags, given);
   }
   const flags = flagsOf(task, rest);
   const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));

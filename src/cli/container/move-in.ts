@@ -14,7 +14,7 @@ import { type TarEntry, tarEntriesOfTree } from '#src/drivers/engines/tar.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { lastLogEntryIdOf, readStoppedNodeRaftLog, replayLogIntoStore } from '#src/node/recovery/stopped-node-data.ts';
-import { stopAllNodes } from '../commands/down.ts';
+import { stopAllNodes } from '../commands/cluster/down.ts';
 import { type OpenedDataDirectory, openStoppedNodeDirectory, syncPath } from '../local/data-directory.ts';
 import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 import { nodeHasData } from '../local/rejoin.ts';

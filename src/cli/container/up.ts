@@ -21,7 +21,7 @@ import type { RunningCluster } from '../local/running-cluster.ts';
 import { printStatusLine } from '../local/start-lines.ts';
 import { withUserInvocation } from '#src/local/self.ts';
 import type { ParsedFlags } from '../usage.ts';
-import { stopContainerCluster } from '../commands/in-container.ts';
+import { stopContainerCluster } from '../commands/cluster/in-container.ts';
 import { connectToContainerEngine, type InspectedContainerEngine } from './engine.ts';
 import { copyFilesToContainer, execAndCaptureOutput } from './exec.ts';
 import { ensurePortForwarder } from './forwarder.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { isNonEmptyFile, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { parseKubeconfigAdmin, withMissingKubeconfigEntries } from '#src/host/kubeconfig-file.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
-import { stopAllNodes } from '../commands/down.ts';
+import { stopAllNodes } from '../commands/cluster/down.ts';
 import { editNodeSettingsFile } from '../machine/settings-file.ts';
 import { type ParsedFlags, readIntegerFlag } from '../usage.ts';
 import { formatLocalKubeconfig } from './cluster-naming.ts';
@@ -51,7 +51,7 @@ async function addOnMachine(layout: ClusterFileLayout, shape: ClusterTopology): 
 
 /** The `up` in the container gets the recorded count as `--nodes`, and adds the nodes there. */
 async function addInContainer(layout: ClusterFileLayout, shape: ClusterTopology): Promise<void> {
-  const { stopClusterInContainer } = await import('../commands/in-container.ts');
+  const { stopClusterInContainer } = await import('../commands/cluster/in-container.ts');
   await stopClusterInContainer(layout, { keep: false, isQuiet: true });
   const record = { ...readNodeContainerInfo(layout), shape };
   await writePrivateFileAtomically(layout.containerFile, `${JSON.stringify(record, null, 2)}\n`);

@@ -19,7 +19,7 @@ export const readDefaultClassFlag = (flags: ParsedFlags): string | undefined =>
 /** Refuses a default whose claims would stay pending on this machine. Faults: UsageError. */
 export async function requireDefaultClassUsable(flags: ParsedFlags): Promise<void> {
   if (readDefaultClassFlag(flags) !== 'replicated') return;
-  const { missingHere } = await import('#src/volumes/process/device.ts');
+  const { missingHere } = await import('#src/volumes/process/devices/device.ts');
   const missing = missingHere();
   if (missing !== undefined) throw new UsageError(`--${FLAG} is replicated, but ${missing}; or leave the flag out`);
 }

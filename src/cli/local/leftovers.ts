@@ -19,7 +19,7 @@ import { openRuntime } from '#src/drivers/runtime.ts';
 import { CURRENT_RELAY_ID_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
 import { stopWaitingProxy } from '#src/host/waiting-proxy.ts';
 import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
-import { cleanUp } from '#src/volumes/process/device.ts';
+import { cleanUp } from '#src/volumes/process/devices/device.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { acquireDirectoryLock } from './directory-lock.ts';
 import type { ClusterTopology } from '#src/local/layout.ts';

@@ -9,7 +9,7 @@ import {
   requireNoSubnetOverlap,
   requireUsableAddressRanges,
 } from './range-flags.ts';
-import { stopAllNodes } from '../commands/down.ts';
+import { stopAllNodes } from '../commands/cluster/down.ts';
 import { runningNodePid } from '#src/local/processes.ts';
 import { type ParsedFlags, UsageError } from '../usage.ts';
 import {

@@ -5,7 +5,7 @@ import { isLoopbackRange } from '#src/cluster/address-ranges.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { keptRuntimeKind } from '#src/drivers/runtime.ts';
 import { isNonEmptyFile, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
-import { stopAllNodes } from '../commands/down.ts';
+import { stopAllNodes } from '../commands/cluster/down.ts';
 import { chooseNodeHostingMode, type NodeHostingMode } from '../container/placement.ts';
 import { editNodeSettingsFile } from '../machine/settings-file.ts';
 import { dataFlagSuffix, type ParsedFlags, UsageError } from '../usage.ts';

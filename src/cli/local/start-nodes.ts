@@ -5,7 +5,7 @@ import type { NodeTimingSettings } from '#src/node/settings/config.ts';
 import { isNonEmptyFile, createGitIgnoredDirectory } from '#src/host/cluster-files.ts';
 import { addressRangeSettingsOnHost } from './range-flags.ts';
 import { areAllNodesLocal, nodeHasData, configureEmptyNodeToJoin, readLeaderTimings } from './rejoin.ts';
-import { NODE_STOP_GRACE_MS, stopAllNodes } from '../commands/down.ts';
+import { NODE_STOP_GRACE_MS, stopAllNodes } from '../commands/cluster/down.ts';
 import { readNodeLogTail, runningNodePid, spawnServer, stopNodeProcess, waitFor } from '#src/local/processes.ts';
 import {
   type CommonNodeSettings,
@@ -18,7 +18,7 @@ import { dataFlagSuffix, type ParsedFlags } from '../usage.ts';
 import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 import { withUserInvocation } from '#src/local/self.ts';
 import { showingProgress } from '../still-working.ts';
-import { fetchClusterStatus, removedNodeMessage, type ClusterStatus } from '../commands/status.ts';
+import { fetchClusterStatus, removedNodeMessage, type ClusterStatus } from '../commands/diagnosis/status.ts';
 import { printRuntimes } from './runtime-lines.ts';
 import { keptRuntimeKind } from '#src/drivers/runtime.ts';
 import { printHealth } from './health-lines.ts';
@@ -223,7 +223,7 @@ function printReach(layout: ClusterFileLayout, shape: ClusterTopology): void {
 /** Prints the limitations that follow from where the nodes run. */
 async function printLimits(layout: ClusterFileLayout, shape: ClusterTopology): Promise<void> {
   if (nodeContainerName() !== undefined) {
-    const { missingHere } = await import('#src/volumes/process/device.ts');
+    const { missingHere } = await import('#src/volumes/process/devices/device.ts');
     const missing = missingHere();
     if (missing !== undefined) printStatusLine('!', 'volumes', `only local volumes work: ${missing}`);
     return;

@@ -23,7 +23,7 @@ import {
 } from '../usage.ts';
 import { NEW_NODE_FLAGS } from '../machine/node-flags.ts';
 import { INSTALLED_DATA_DIRECTORY } from '#src/local/unit.ts';
-import { settingFlags } from '../commands/setting-flags.ts';
+import { settingFlags } from '../commands/node/setting-flags.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { NODE_HOSTING_MODES } from '../container/placement.ts';
 

@@ -2,8 +2,8 @@
 import { resolve } from 'node:path';
 import type { NodeConfig } from '#src/node/settings/config.ts';
 import { CONTAINER_RUNTIME_CHOICES } from '#src/node/settings/setting-table.ts';
-import { settingFlags } from '../commands/setting-flags.ts';
-import { defaultNodeName } from '../commands/own-address.ts';
+import { settingFlags } from '../commands/node/setting-flags.ts';
+import { defaultNodeName } from '../commands/node/own-address.ts';
 import {
   readChoiceFlag,
   type FlagTable,

@@ -2,7 +2,7 @@
  * `kontiki up --host`, and `kontiki up` on a node of a multi-machine cluster: the first start, a restart, and a start
  * at a new address.
  */
-import { parsePeersFlag } from '../commands/node-settings.ts';
+import { parsePeersFlag } from '../commands/node/node-settings.ts';
 import { applyDefaultClassFlag, requireDefaultClassUsable } from '../local/default-class-flag.ts';
 import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { addressRangeSettingsOnHost } from '../local/range-flags.ts';

@@ -10,7 +10,7 @@ import { connectDockerEngine } from '#src/drivers/docker/engine.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { removePodsParentSettings } from '#src/drivers/pods-cgroup/parent.ts';
 import { controlSystemdUnit, reloadSystemdUnits } from '#src/host/supervisor.ts';
-import { listMountPoints } from '#src/volumes/process/device.ts';
+import { listMountPoints } from '#src/volumes/process/devices/device.ts';
 import { PROGRAM_ROOT } from '#src/local/bundles.ts';
 import { detectContainerEngine } from '#src/local/preflight.ts';
 import { MEMBERSHIP_FILES } from '../machine/anew.ts';

@@ -18,7 +18,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
 import { objectKeyRange, objectStoreKey } from '#src/server/registry/keys.ts';
-import { computedRawObject, decodeObjectAsKind } from '#src/server/registry/raw.ts';
+import { computedRawObject, decodeObjectAsKind } from '#src/server/registry/reads/raw.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isEncryptedValue } from '#src/server/registry/encryption/encrypted-value.ts';
 import { parseTimeParameterUs } from '#src/telemetry/log-query.ts';
@@ -33,7 +33,7 @@ import type {
 import { createListPermissionCheck, createListPermissionCheckWithWebhook } from '#src/server/apiserver/listing.ts';
 import { type ChangedObject, type HistoryDiffResponse, type ChangedField } from '../answers.ts';
 import { redactSecretValues } from './recorder.ts';
-import type { NamespaceIncarnation } from '#src/server/registry/namespace-life.ts';
+import type { NamespaceIncarnation } from '#src/server/registry/auth/namespace-life.ts';
 
 const ASK_MS_MAX = 20_000;
 const REACH_MS_MAX = 3_000;

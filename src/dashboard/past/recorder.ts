@@ -14,7 +14,7 @@ import { type StoredValue, storedValueByteLength, type StoreEvent } from '#src/b
 import type { StoreView } from '#src/base/store/view.ts';
 import { decodeStoredObject } from '#src/server/registry/bytes.ts';
 import { isEncryptedValue } from '#src/server/registry/encryption/encrypted-value.ts';
-import { scanManagedFieldsRange } from '#src/server/registry/skim-metadata.ts';
+import { scanManagedFieldsRange } from '#src/server/registry/reads/skim-metadata.ts';
 import type {
   ObjectChangesRequest,
   ObjectHistoryRange,

@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { diagnoseDiskSpace, diagnoseDiskSync, measureSyncTimesMs, readDiskCapacity, SLOW_DISK_ADVICE } from './disk.ts';
 import { diagnoseDockerEngine, diagnoseNodeRuntime } from './engine.ts';
 import {

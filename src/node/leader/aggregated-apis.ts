@@ -1,6 +1,6 @@
 /** How controllers reach the API servers behind APIServices. */
-import type { ApiAggregator } from '#src/server/registry/aggregation.ts';
-import type { StoredApiService } from '#src/server/registry/api-services.ts';
+import type { ApiAggregator } from '#src/server/registry/extensions/aggregation.ts';
+import type { StoredApiService } from '#src/server/registry/extensions/api-services.ts';
 import type { ControllerServerServices } from './controller-manager.ts';
 
 /**

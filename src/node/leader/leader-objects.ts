@@ -15,7 +15,7 @@ import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { FRONT_PROXY_COMMON_NAME } from '#src/cluster/pki.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import { publishAuthenticationConfigMap } from '#src/server/registry/authentication-config.ts';
+import { publishAuthenticationConfigMap } from '#src/server/registry/auth/authentication-config.ts';
 import {
   applyDefaultManifests,
   type DefaultManifests,

@@ -2,7 +2,7 @@
  * A control plane for tests (`kontiki run`): a server's API server, controllers and scheduler on an in-memory store. It
  * has no consensus, disk, kubelet or network, so it starts quickly, needs no privileges, and disappears when its
  * process exits.
- * Read next: memory-replica.ts, src/cli/commands/test-cluster.ts (its process).
+ * Read next: memory-replica.ts, src/cli/commands/cluster/test-cluster.ts (its process).
  */
 import { CONTROLLER_NAMES, createControllers } from '#actors/controllers/controllers.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
@@ -24,7 +24,7 @@ import {
 import { signCsrWithTrustRoot } from '#src/cluster/request-signer.ts';
 import { routingWriteWarnings } from '#src/network/ingress/migration/write-warnings.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
-import { publishAuthenticationConfigMap } from '#src/server/registry/authentication-config.ts';
+import { publishAuthenticationConfigMap } from '#src/server/registry/auth/authentication-config.ts';
 import {
   createMissingObjects,
   defaultNamespaceObjects,

@@ -2,7 +2,7 @@
  * Forced recovery: the quorum is permanently lost, and one of the remaining data directories starts a new cluster with
  * one member. Every directory is examined first, and the most complete one is chosen; nothing is changed before
  * `recoverAsNewCluster`.
- * The command, which first makes a copy of the directory, is cli/commands/recover.ts.
+ * The command, which first makes a copy of the directory, is cli/commands/cluster/recover.ts.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
 import { beginDataDirectoryRebuild, memberNameOf, type StoredNodeIdentity } from '#src/cluster/identity.ts';

@@ -13,7 +13,7 @@ import { createTrustBundle, decryptTrustWithKey, encryptTrustWithKey } from '#sr
 import { getClusterRecord, putClusterRecord, TRUST_RECORD_KEY } from '#src/cluster/record-data.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { objectKeyRange } from '#src/server/registry/keys.ts';
-import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
+import { decodeObjectAsKind } from '#src/server/registry/reads/raw.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { toHex } from '#src/base/sha256.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';

@@ -18,7 +18,7 @@ import {
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectKeyRange, serviceIpKey } from '#src/server/registry/keys.ts';
-import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
+import { decodeObjectAsKind } from '#src/server/registry/reads/raw.ts';
 
 /** The kinds into which the cluster writes its addresses. What users have written into other objects stays. */
 const KINDS_WITH_ADDRESSES = ['Node', 'Pod', 'Service', 'Endpoints', 'EndpointSlice', 'Ingress', 'ServiceCIDR'];

@@ -2,7 +2,7 @@
 import type { ApiKind } from '#src/api/kinds.ts';
 import { findCondition } from '#src/api/object.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import type { StoredApiService } from '#src/server/registry/api-services.ts';
+import type { StoredApiService } from '#src/server/registry/extensions/api-services.ts';
 
 /** Exports the APIService availability metrics, which are computed on each scrape. */
 export function exportApiServiceMetrics(

@@ -2,7 +2,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { REPEATED_HEADER_SEPARATOR, type HttpRequest } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { ImpersonationRequest } from '#src/server/registry/impersonate.ts';
+import type { ImpersonationRequest } from '#src/server/registry/auth/impersonate.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
 export const ANONYMOUS_IDENTITY: Identity = { user: 'system:anonymous', groups: ['system:unauthenticated'] };

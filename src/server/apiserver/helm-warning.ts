@@ -8,7 +8,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
 import { CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { isBuiltInCrd } from '#src/server/registry/default-objects.ts';
-import type { RawObject } from '#src/server/registry/raw.ts';
+import type { RawObject } from '#src/server/registry/reads/raw.ts';
 import type { ApiExchange } from './exchange.ts';
 
 /** Adds a warning to the response if Helm reads a built-in CRD that the setting can remove. */

@@ -5,9 +5,9 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
-import { LARGE_OBJECT_BYTES } from '#src/server/registry/large-writes.ts';
-import type { RawObject } from '#src/server/registry/raw.ts';
-import type { RawList } from '#src/server/registry/read.ts';
+import { LARGE_OBJECT_BYTES } from '#src/server/registry/writes/large-writes.ts';
+import type { RawObject } from '#src/server/registry/reads/raw.ts';
+import type { RawList } from '#src/server/registry/reads/read.ts';
 import { SharedTimeSlicer, waitForSharedTimeSlice } from '#src/base/shared-slices.ts';
 import type { ApiExchange } from './exchange.ts';
 import {

@@ -10,7 +10,7 @@ import {
 } from '#src/api/protobuf-encode.ts';
 import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
-import type { RawList } from '#src/server/registry/read.ts';
+import type { RawList } from '#src/server/registry/reads/read.ts';
 import type { ApiExchange } from './exchange.ts';
 import { prefersProtobuf, PROTOBUF_MEDIA_TYPE } from './negotiate.ts';
 import type { ResponsePresenter } from './present.ts';

@@ -5,7 +5,7 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
-import type { StoredApiService } from '#src/server/registry/api-services.ts';
+import type { StoredApiService } from '#src/server/registry/extensions/api-services.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { AGGREGATED_DISCOVERY_TTL_MS, discoverableApiServices } from './aggregated.ts';
 

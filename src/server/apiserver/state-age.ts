@@ -6,7 +6,7 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
-import type { RawWatch } from '#src/server/registry/watch.ts';
+import type { RawWatch } from '#src/server/registry/reads/watch.ts';
 import { type ApiExchange, warningHeaders } from './exchange.ts';
 
 /**

@@ -6,10 +6,10 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
-import type { RawObject } from '#src/server/registry/raw.ts';
+import type { RawObject } from '#src/server/registry/reads/raw.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import { createEventLoopTurnQueue } from '#src/base/turns.ts';
-import type { RawWatch, RawWatchEvent } from '#src/server/registry/watch.ts';
+import type { RawWatch, RawWatchEvent } from '#src/server/registry/reads/watch.ts';
 import type { ApiExchange } from './exchange.ts';
 import { joinBytePieces, LIST_CHUNK_BYTES, STALLED_CLIENT_TIMEOUT_MS } from './list-response.ts';
 import {

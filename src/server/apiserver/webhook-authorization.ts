@@ -3,7 +3,7 @@
  * webhook allows it.
  */
 import type { Registry } from '#src/server/registry/registry.ts';
-import { AuthorizationDeniedError, NotPermittedError } from '../registry/authorization-queries.ts';
+import { AuthorizationDeniedError, NotPermittedError } from '../registry/auth/authorization-queries.ts';
 
 /**
  * The maximum number of webhook calls per request. One request may need several permissions, for example to impersonate

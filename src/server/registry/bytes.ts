@@ -6,7 +6,7 @@ import { deepEqual, type KubeObject, type ObjectMeta } from '#src/api/object.ts'
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import { scanManagedFieldsRange } from './skim-metadata.ts';
+import { scanManagedFieldsRange } from './reads/skim-metadata.ts';
 
 const encoder = new TextEncoder();
 

@@ -2,7 +2,7 @@
  * The default objects that a release provides to every cluster (cluster-config/manifests). New clusters get them at
  * once, and older ones from the first leader that runs the release. Roles and bindings that lack some of the release's
  * permissions are completed, as in Kubernetes (first-objects.ts). Optional objects, such as a StorageClass, are created
- * only once; a record in the cluster tracks that. Shipped definitions are upgraded (shipped-definitions.ts).
+ * only once; a record in the cluster tracks that. Shipped definitions are upgraded (extensions/shipped-definitions.ts).
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
@@ -18,8 +18,8 @@ import { Fault } from '#src/base/fault.ts';
 import { type Client, found, type WriteOptions } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_RESOURCE, readSettingsObject } from '#src/client/cluster-settings.ts';
 import { createMissingObjects } from './first-objects.ts';
-import { rbacRulesCoverRule } from './rbac.ts';
-import { GIVEN_ANNOTATION, isBuiltInCrd, upgradeShippedDefinitions } from './shipped-definitions.ts';
+import { rbacRulesCoverRule } from './auth/rbac.ts';
+import { GIVEN_ANNOTATION, isBuiltInCrd, upgradeShippedDefinitions } from './extensions/shipped-definitions.ts';
 
 export { isBuiltInCrd };
 

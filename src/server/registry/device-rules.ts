@@ -17,7 +17,7 @@ import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { requireBuiltInKind } from './admission/attributes.ts';
 import { objectStoreKey } from './keys.ts';
-import { decodeObjectAsKind, type NamedObject } from './raw.ts';
+import { decodeObjectAsKind, type NamedObject } from './reads/raw.ts';
 
 const NAMESPACES = requireBuiltInKind('', 'v1', 'namespaces');
 /** The label of a namespace whose claims may have `adminAccess` (KEP-5018). */

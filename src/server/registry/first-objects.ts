@@ -5,7 +5,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Client, WriteOptions } from '#src/client/client.ts';
-import { firstServiceIp, serviceIpAt } from './services.ts';
+import { firstServiceIp, serviceIpAt } from './services/services.ts';
 
 /** The namespaces that every cluster has. */
 export const DEFAULT_NAMESPACES: readonly string[] = ['default', 'kube-system', 'kube-public', 'kube-node-lease'];
@@ -119,7 +119,7 @@ export function kubernetesService(config: { serviceCidr: string; apiServerPort: 
 }
 
 /**
- * Earlier releases stored `healthCheckNodePort` without allocating the port (services.ts). An unchanged update of such a
+ * Earlier releases stored `healthCheckNodePort` without allocating the port (services/services.ts). An unchanged update of such a
  * Service allocates it; other Services are not written.
  */
 export async function claimHealthCheckPorts(client: Client, options: WriteOptions = {}): Promise<void> {

@@ -5,13 +5,13 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import { TIME_SLICE_MS, TimeSlicer } from '#src/base/slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import { writingVerbs, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '#src/client/client.ts';
-import { batchedWatch } from './batched-watch.ts';
+import { batchedWatch } from './reads/batched-watch.ts';
 import type { RegistryCore } from './core.ts';
-import { LARGE_OBJECT_BYTES } from './large-writes.ts';
-import { decodeCoreMetadata, type RawObject } from './raw.ts';
+import { LARGE_OBJECT_BYTES } from './writes/large-writes.ts';
+import { decodeCoreMetadata, type RawObject } from './reads/raw.ts';
 import { requireKind } from './served-kinds.ts';
 import type { RegistryVerbs } from './verbs.ts';
-import type { RawWatch, RawWatchEvent } from './watch.ts';
+import type { RawWatch, RawWatchEvent } from './reads/watch.ts';
 
 export { requireKind };
 

@@ -8,7 +8,7 @@ import type { StoreOperation, TransactionCondition } from '#src/base/store/comma
 import type { StoreView } from '#src/base/store/view.ts';
 import { encodeMarkerKeyValue } from './bytes.ts';
 import { openNamespaceKey } from './keys.ts';
-import type { NamedObject } from './raw.ts';
+import type { NamedObject } from './reads/raw.ts';
 import { forbiddenError, notFoundError } from './refusals.ts';
 
 const NAMESPACE_KEY_PREFIX = '/registry/core/namespaces/';

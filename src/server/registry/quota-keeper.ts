@@ -16,7 +16,7 @@ import { formatQuotaUnits, quotaAppliesTo, quotaCountResourceName, quotaUsageOf 
 import { splitAroundRevision } from './bytes.ts';
 import { awaitFreshStoreView, REGISTRY_WRITE_DEADLINE_MS, type RegistryCore } from './core.ts';
 import { keyAfter, objectKeyRange, QUOTA_RECOUNT_COUNTER_NAME, quotaCounterKey } from './keys.ts';
-import { decodeObjectAsKind } from './raw.ts';
+import { decodeObjectAsKind } from './reads/raw.ts';
 
 /** Interval at which `status.used` is updated from the counters. */
 export const QUOTA_STATUS_SYNC_MS = 1_000;

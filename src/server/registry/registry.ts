@@ -3,46 +3,46 @@
  * Owns: the keys and bytes of objects, the rules of every verb, authorization.
  * Imports: base, ports, api, cel, custom, client, the transaction types of the store, Proposer and Reader of the
  * replica. Never: HTTP, clocks of its own.
- * Read next: verbs.ts (what the HTTP side calls), write.ts (the stages of a write), commit.ts (how its plan is
- * proposed), read.ts, watch.ts.
+ * Read next: verbs.ts (what the HTTP side calls), writes/write.ts (the stages of a write), writes/commit.ts (how its plan is
+ * proposed), reads/read.ts, reads/watch.ts.
  */
 import { type ApiKind } from '#src/api/kinds.ts';
 import { parseIpv4Range } from '#src/base/cidr.ts';
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import { assert } from '#src/base/fault.ts';
-import type { AuthorizationAttributes, AuthorizationWebhook } from './authorization-queries.ts';
+import type { AuthorizationAttributes, AuthorizationWebhook } from './auth/authorization-queries.ts';
 import { POD_SECURITY_DEFAULTS } from './admission/pod-security-policy.ts';
-import { createApiAggregator, type ApiAggregator } from './aggregation.ts';
+import { createApiAggregator, type ApiAggregator } from './extensions/aggregation.ts';
 import type { Client, ClientFor, Identity } from '#src/client/client.ts';
-import { requirePathAllowed } from './authorize-path.ts';
+import { requirePathAllowed } from './auth/authorize-path.ts';
 import { type RegistryCore, type RegistryPorts, type PerRequestRegistryState, awaitFreshStoreView } from './core.ts';
 import type { RegistryConfig } from './config.ts';
-import { impersonate, type ImpersonationRequest } from './impersonate.ts';
+import { impersonate, type ImpersonationRequest } from './auth/impersonate.ts';
 import { createServedKinds, type ServedKinds } from './served-kinds.ts';
 import { StoreQuota } from './store-quota.ts';
 import { StoredObjectCache } from './stored-objects.ts';
 import { revokeAllUserTokens, revokeDashboardToken } from './tokens/spent-tokens.ts';
 import { EventLoopTurnQueue } from '#src/base/turns.ts';
-import { WATCHES_PER_TURN_MAX } from './watch.ts';
-import { ValidationCache } from './validation-cache.ts';
+import { WATCHES_PER_TURN_MAX } from './reads/watch.ts';
+import { ValidationCache } from './writes/validation-cache.ts';
 import { WebhookFailures } from './admission/webhook-failures.ts';
-import { CelProgramCache } from './programs.ts';
+import { CelProgramCache } from './extensions/programs.ts';
 import { createQuotaStatusReconciler, QUOTAS_PER_SYNC_MAX, type QuotaStatusReconciler } from './quota-keeper.ts';
 import { inProcessClient } from './in-process-client.ts';
 import { keyAfter, objectKeyRange, objectStoreKey } from './keys.ts';
-import { requireAllowed, restrictedNodeOf } from './authorize.ts';
-import { createNodeRelationCheck } from './node-relations.ts';
-import { withReducedNodeView } from './node-view.ts';
-import { createExternalAuth } from './external-auth.ts';
-import { createRbac } from './rbac.ts';
-import { FastPodBindingPlanner } from './quick-binding.ts';
-import { DecodedObjectCache } from './raw.ts';
+import { requireAllowed, restrictedNodeOf } from './auth/authorize.ts';
+import { createNodeRelationCheck } from './auth/node-relations.ts';
+import { withReducedNodeView } from './auth/node-view.ts';
+import { createExternalAuth } from './auth/external-auth.ts';
+import { createRbac } from './auth/rbac.ts';
+import { FastPodBindingPlanner } from './writes/quick-binding.ts';
+import { DecodedObjectCache } from './reads/raw.ts';
 import type { DashboardUser } from './tokens/dashboard-tokens.ts';
 import { chainTokenAuthenticators, createTokenAuthenticator } from './tokens/token-judge.ts';
 import type { TokenAuthenticator, TokenKeys } from './tokens/tokens.ts';
 import { createRegistryVerbs, type RegistryVerbs } from './verbs.ts';
-import { namespaceIncarnationOf, type NamespaceIncarnation } from './namespace-life.ts';
-import { ContendedWriteQueue } from './contention.ts';
+import { namespaceIncarnationOf, type NamespaceIncarnation } from './auth/namespace-life.ts';
+import { ContendedWriteQueue } from './writes/contention.ts';
 
 export type { RegistryConfig } from './config.ts';
 export type { RegistryPorts } from './core.ts';

@@ -16,7 +16,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { storedValueByteLength, storeEntrySizeBytes } from '#src/base/store/command.ts';
 import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { ApiWritePlan } from './plan.ts';
+import type { ApiWritePlan } from './writes/plan.ts';
 import { qualifiedResourceName } from './refusals.ts';
 import { formatWholeMebibytes } from './store-usage.ts';
 

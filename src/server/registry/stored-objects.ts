@@ -6,7 +6,7 @@
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { objectKeyRange, objectStoreKey } from './keys.ts';
-import type { DecodedObjectCache, NamedObject } from './raw.ts';
+import type { DecodedObjectCache, NamedObject } from './reads/raw.ts';
 
 export class StoredObjectCache {
   readonly #decoded: DecodedObjectCache;

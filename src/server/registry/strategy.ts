@@ -1,6 +1,6 @@
 /**
  * Fields that the system writes into new and changed objects of some kinds: the strategies of Kubernetes. They run after
- * mutating admission and before validation (write.ts). Pure.
+ * mutating admission and before validation (writes/write.ts). Pure.
  */
 import { decodeObject } from '#src/api/decode.ts';
 import { jobHasNoOwnLabels } from '#src/api/defaults/workloads.ts';
@@ -24,7 +24,7 @@ import type { DaemonSet, StatefulSet } from '#src/api/objects/workloads.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
 import { JOB_NAME_LABEL, JOB_UID_LABEL } from '#src/api/well-known.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { NamedObject } from './raw.ts';
+import type { NamedObject } from './reads/raw.ts';
 
 export interface RestStrategyRequest {
   identity: Identity;
@@ -65,7 +65,7 @@ const STRATEGIES: Record<string, Strategy> = {
   'certificates.k8s.io/v1 CertificateSigningRequest': { create: setRequester, update: keepRequest },
 };
 
-/** The kinds whose initial status is set by create.ts. */
+/** The kinds whose initial status is set by writes/create.ts. */
 const OWN_STATUS: ReadonlySet<string> = new Set([
   'v1 Namespace',
   'v1 Node',

@@ -1,7 +1,7 @@
 /** The blocks of a region in memory: their hashes, sets of them, and the content that stands for a lost one. Pure. */
 import { type BlockChecksums, createBlockChecksums } from '#src/volumes/replication/block-checksums.ts';
 import { VOLUME_BLOCK_BYTES, VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { BLOCKS_PER_REGION } from './checksum-page.ts';
+import { BLOCKS_PER_REGION } from './checksums/checksum-page.ts';
 
 /** How many regions a reader of a snapshot has under way. Each takes several small reads, which wait for the disk. */
 export const REGIONS_READ_AHEAD = 6;

@@ -28,11 +28,11 @@ import {
 } from '#src/volumes/replication/region-digests.ts';
 import type { FilledRegions } from '#src/volumes/records/volume-content.ts';
 import { createBlockHasher } from './blocks.ts';
-import { BLOCKS_PER_REGION } from './checksum-page.ts';
-import { LOST_BLOCKS_TRAVEL } from './snapshot-healing.ts';
+import { BLOCKS_PER_REGION } from './checksums/checksum-page.ts';
+import { LOST_BLOCKS_TRAVEL } from './snapshots/snapshot-healing.ts';
 import type { VolumesProcess } from './process.ts';
-import type { ServedVolume } from './served-volume.ts';
-import { findSnapshotIn, lostVolumeSnapshotFault, takeSnapshotsHere } from './take-snapshots.ts';
+import type { ServedVolume } from './devices/served-volume.ts';
+import { findSnapshotIn, lostVolumeSnapshotFault, takeSnapshotsHere } from './snapshots/take-snapshots.ts';
 
 /** A request about a volume's content, with exactly one operation set. The result of `make` is a VolumeSnapshot. */
 export interface VolumeContentRequest {

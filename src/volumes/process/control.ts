@@ -20,7 +20,7 @@ const ANSWER_MS = 30_000;
 
 /** A message from the node to the volume process. */
 export interface VolumeControlMessage {
-  /** `writesBack` is the setting `volumeWriteBack` (write-back.ts). */
+  /** `writesBack` is the setting `volumeWriteBack` (devices/write-back.ts). */
   hello?: { node: string; incarnation?: string; tls: VolumeTlsCredentials; listen: number; writesBack?: boolean };
   records?: VolumeRecord[];
   /** The id of the cluster, sent with `records`. Servers of earlier releases omit it. */

@@ -1,6 +1,6 @@
 /** Turns the damage and the stalls of a node's copies into its problems. */
 import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
-import type { LocalVolumeCopy } from './local-copy.ts';
+import type { LocalVolumeCopy } from './copies/local-copy.ts';
 
 /** A disk counts as failing after this many repairs within a week. A repair covers the damage in one region. */
 const FAILING_REPAIRS = 3;

@@ -44,7 +44,7 @@ export async function deleteFolder(disk: VolumeDisk, folder: string, ...proofs: 
   await disk.remove(folder);
 }
 
-/** The two files with a copy's metadata (marks-files.ts). Either marks its folder as complete. */
+/** The two files with a copy's metadata (copies/marks-files.ts). Either marks its folder as complete. */
 export const MARKS_FILES = ['regions', 'marks'] as const;
 
 export const deleteVolumeCopyFolder = (disk: VolumeDisk, folder: string): Promise<void> =>

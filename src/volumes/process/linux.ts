@@ -7,14 +7,14 @@ import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
 import { createSharedVolumePorts } from '#src/volumes/shared/linux/machine.ts';
 import { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
-import * as device from './device.ts';
-import { repairExt4 } from './e2fsck.ts';
-import { FuseFile, openFuse } from './fuse.ts';
+import * as device from './devices/device.ts';
+import { repairExt4 } from './devices/e2fsck.ts';
+import { FuseFile, openFuse } from './devices/fuse.ts';
 import { handOverVolumes } from './handover.ts';
-import { VOLUME_LINK_PROTOCOL } from './links.ts';
+import { VOLUME_LINK_PROTOCOL } from './links/links.ts';
 import type { VolumeProcessPorts, VolumeStoragePorts } from './machine.ts';
-import { bind, isMounted, seal, takesWrites, unbind } from './mount-points.ts';
-import { openSyncer } from './syncer.ts';
+import { bind, isMounted, seal, takesWrites, unbind } from './mounts/mount-points.ts';
+import { openSyncer } from './devices/syncer.ts';
 
 export async function createLinuxVolumeStoragePorts(clock: Clock): Promise<VolumeStoragePorts> {
   // Checksums also decide which blocks a resync may skip. A CRC cannot, because all pages that end with their own CRC,

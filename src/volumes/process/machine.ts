@@ -9,12 +9,12 @@ import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { VolumeNetwork } from '#src/base/ports/volume-network.ts';
 import type { SharedVolumesHost } from '#src/volumes/shared/ports.ts';
 import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
-import type * as device from './device.ts';
-import type { repairExt4 } from './e2fsck.ts';
-import type { FuseFile, FuseFileRequestHandler } from './fuse.ts';
+import type * as device from './devices/device.ts';
+import type { repairExt4 } from './devices/e2fsck.ts';
+import type { FuseFile, FuseFileRequestHandler } from './devices/fuse.ts';
 import type { handOverVolumes } from './handover.ts';
-import type * as mountPoints from './mount-points.ts';
-import type { openSyncer } from './syncer.ts';
+import type * as mountPoints from './mounts/mount-points.ts';
+import type { openSyncer } from './devices/syncer.ts';
 
 export interface VolumeStoragePorts {
   disk: VolumeDisk;

@@ -1,8 +1,8 @@
 /**
  * The volume process (`kontiki volumes`), which serves the data of replicated volumes. It outlives its node.
  * This file puts its parts together, starts and stops them, and passes them what the node sends.
- * Read next: control.ts and record-cache.ts (the link to the node), csi.ts and mount-calls.ts (the kubelet's calls),
- * writers.ts (volumes that are written here), own-copies.ts (the copies on this disk), links.ts (to other nodes),
+ * Read next: control.ts and record-cache.ts (the link to the node), mounts/csi.ts and mounts/mount-calls.ts (the kubelet's calls),
+ * devices/writers.ts (volumes that are written here), copies/own-copies.ts (the copies on this disk), links/links.ts (to other nodes),
  * content.ts (snapshots, and filling volumes), succession.ts (upgrades), ../fencing/pod-lease.ts (stopping Pods).
  * Imports: base, the protocol in ../replication, the schema of CSI. It is a separate program. Time, files, sockets and
  * mounts come through machine.ts.
@@ -27,28 +27,28 @@ import type { SharedVolumesHost } from '#src/volumes/shared/ports.ts';
 import { VolumeCallQueue } from './call-queue.ts';
 import { type ReportedVolumeState, type VolumeControlMessage, VolumeControlSocket } from './control.ts';
 import { DivertedDisks } from './crash-states/diverted-disks.ts';
-import { VolumeDeviceFaults } from './device-faults.ts';
+import { VolumeDeviceFaults } from './devices/device-faults.ts';
 import type { InheritedVolume } from './handover.ts';
-import { IdleVolumeRepair } from './idle-repair.ts';
-import { routeVolumeLinkEvents } from './link-routing.ts';
-import { FILES_LINK, VolumeLinks } from './links.ts';
-import type { LocalVolumeCopy } from './local-copy.ts';
+import { IdleVolumeRepair } from './copies/idle-repair.ts';
+import { routeVolumeLinkEvents } from './links/link-routing.ts';
+import { FILES_LINK, VolumeLinks } from './links/links.ts';
+import type { LocalVolumeCopy } from './copies/local-copy.ts';
 import type { SharedVolumes, VolumeProcessPorts } from './machine.ts';
-import { VolumeMountCalls } from './mount-calls.ts';
-import { NodeVolumeCopies, type NodeVolumeCopiesEvents } from './own-copies.ts';
-import { PodMountPaths } from './pod-paths.ts';
+import { VolumeMountCalls } from './mounts/mount-calls.ts';
+import { NodeVolumeCopies, type NodeVolumeCopiesEvents } from './copies/own-copies.ts';
+import { PodMountPaths } from './mounts/pod-paths.ts';
 import { VolumeRecordCache } from './record-cache.ts';
-import type { ServedVolume } from './served-volume.ts';
+import type { ServedVolume } from './devices/served-volume.ts';
 import type { VolumeProcessServices } from './services.ts';
-import type { SnapshotHolders } from './snapshot-healing.ts';
-import { VolumeSnapshotRepair } from './snapshot-repair.ts';
-import { VolumeStaging } from './staging.ts';
+import type { SnapshotHolders } from './snapshots/snapshot-healing.ts';
+import { VolumeSnapshotRepair } from './snapshots/snapshot-repair.ts';
+import { VolumeStaging } from './mounts/staging.ts';
 import { VolumeStateReporter } from './state-reporter.ts';
 import { VolumeSuccession } from './succession.ts';
-import { VolumeUpkeep } from './upkeep.ts';
-import { VolumeWriteBack } from './write-back.ts';
-import { VolumeDevices } from './writer-devices.ts';
-import { VOLUME_WRITER_CLOSE_TIMEOUT_MS, VolumeWriters } from './writers.ts';
+import { VolumeUpkeep } from './devices/upkeep.ts';
+import { VolumeWriteBack } from './devices/write-back.ts';
+import { VolumeDevices } from './devices/writer-devices.ts';
+import { VOLUME_WRITER_CLOSE_TIMEOUT_MS, VolumeWriters } from './devices/writers.ts';
 
 export interface VolumesProcessOptions {
   /** The node's data directory. */

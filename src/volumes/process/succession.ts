@@ -8,10 +8,10 @@ import { pause } from '#src/base/loop.ts';
 import type { PodFence } from '#src/volumes/fencing/pod-fence.ts';
 import type { InheritedVolume, SuccessorAbilities } from './handover.ts';
 import type { SharedVolumes, VolumeProcessPorts } from './machine.ts';
-import type { NodeVolumeCopies } from './own-copies.ts';
-import { ServedVolume } from './served-volume.ts';
+import type { NodeVolumeCopies } from './copies/own-copies.ts';
+import { ServedVolume } from './devices/served-volume.ts';
 import type { VolumeProcessServices } from './services.ts';
-import type { VolumeWriters } from './writers.ts';
+import type { VolumeWriters } from './devices/writers.ts';
 
 /** Each failed handover has held back the requests to all volumes, so there are few attempts. */
 const HANDOVER_ATTEMPTS_MAX = 5;

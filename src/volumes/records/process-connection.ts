@@ -51,7 +51,7 @@ export interface VolumeProcessConnectionOptions {
   incarnation?: string;
   /** The port of the volume process, or 0 for any. */
   port: number;
-  /** Whether the process syncs its volumes each second (../process/write-back.ts). */
+  /** Whether the process syncs its volumes each second (../process/devices/write-back.ts). */
   writesBack?: boolean;
   /** Returns the PEM certificates for the links between nodes. */
   certificates: () => VolumeTlsCredentials;

@@ -8,7 +8,7 @@ import type { NodeStorageReport } from './messages.ts';
 
 /**
  * The maximum size of a volume: 8T, rounded up to whole MiB. The marks of all regions must fit into one frame between
- * nodes (../process/link-frames.ts), which they do below 8Ti.
+ * nodes (../process/links/link-frames.ts), which they do below 8Ti.
  */
 export const VOLUME_BYTES_MAX = Math.ceil(8e12 / 2 ** 20) * 2 ** 20;
 /** The part of a volume's size that is kept free beside each copy for snapshots, including that of the last backup. */

@@ -68,7 +68,7 @@ export type MessageToVolumeCopy = { generation: number; session: number } &
     | { type: 'checksums'; id: number; at: number; length: number; isQuick: boolean }
     /** Confirms the hashes that the copy has reported for unverified blocks. It stores them as their checksums. */
     | { type: 'adopt'; id: number; at: number; length: number; data: Uint8Array }
-    /** The request for checksums that writers of release 0.3 send (../process/legacy-checksums.ts). */
+    /** The request for checksums that writers of release 0.3 send (../process/checksums/legacy-checksums.ts). */
     | { type: 'legacyChecksums'; id: number; at: number; length: number; isQuick: boolean }
     | { type: 'flush'; id: number }
     /**

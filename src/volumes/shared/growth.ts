@@ -2,7 +2,7 @@
  * Grows the file system of a shared volume on its file server, whose kubelet may have no Pod that would request that.
  * It compares sizes rather than reacting to single changes, so a change that arrived during a mount or an upgrade is
  * not missed.
- * Read next: src/volumes/process/process.ts (the caller), src/volumes/process/device.ts.
+ * Read next: src/volumes/process/process.ts (the caller), src/volumes/process/devices/device.ts.
  */
 import { backoffMs } from '#src/base/backoff.ts';
 import { errorMessageOf } from '#src/base/fault.ts';

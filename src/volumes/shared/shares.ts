@@ -11,7 +11,7 @@
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { StagedVolume } from '#src/volumes/process/mounts.ts';
+import type { StagedVolume } from '#src/volumes/process/mounts/mounts.ts';
 import { FileServerProcesses } from './home-processes.ts';
 import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from './limits.ts';
 import { SharedVolumeMount, type SharedVolumeMountState } from './mount.ts';

@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { readKeyForBackup, saveBackupKey } from '#src/cli/commands/backup-keys.ts';
-import { readRestoreKeys } from '#src/cli/commands/restore-source.ts';
+import { readKeyForBackup, saveBackupKey } from '#src/cli/commands/backup/backup-keys.ts';
+import { readRestoreKeys } from '#src/cli/commands/backup/restore-source.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
 import { writeNodeKeys, type NodeKeys } from '#src/cluster/identity.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';

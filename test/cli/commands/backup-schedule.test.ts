@@ -10,9 +10,9 @@ import {
   requireBackupServer,
   retentionPatch,
   withScheduleRollback,
-} from '#src/cli/commands/backup-schedule.ts';
-import { parseBackupSource, resolveBackupPath } from '#src/cli/commands/restore-source.ts';
-import { snapshotCommand } from '#src/cli/commands/snapshot.ts';
+} from '#src/cli/commands/backup/backup-schedule.ts';
+import { parseBackupSource, resolveBackupPath } from '#src/cli/commands/backup/restore-source.ts';
+import { snapshotCommand } from '#src/cli/commands/backup/snapshot.ts';
 import { readFlags } from '#src/cli/usage.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 

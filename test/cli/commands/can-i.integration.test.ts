@@ -1,5 +1,5 @@
 /** Tests `kontiki can-i` against a real API server, and runs its suggested commands with the real kubectl. */
-import { canICommand } from '#src/cli/commands/can-i.ts';
+import { canICommand } from '#src/cli/commands/access/can-i.ts';
 import { startKubectlServer } from '#test/support/kubectl-server.ts';
 import { kubectls } from '#test/support/kubectls.ts';
 import { needs } from '#test/support/needs.ts';

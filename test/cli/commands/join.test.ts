@@ -1,8 +1,8 @@
 /** Tests how `kontiki join` parses its input before it contacts the cluster. */
 import { Readable } from 'node:stream';
 import test from 'ava';
-import { parseJoinTarget, readJoinTarget } from '#src/cli/commands/join.ts';
-import { defaultNodeName, localAddressTowards } from '#src/cli/commands/own-address.ts';
+import { parseJoinTarget, readJoinTarget } from '#src/cli/commands/cluster/join.ts';
+import { defaultNodeName, localAddressTowards } from '#src/cli/commands/node/own-address.ts';
 
 test('parseJoinTarget parses TOKEN@HOST:PORT with a default port of 6443, and rejects malformed targets', (t) => {
   const token = `kontiki1.${'a'.repeat(64)}.b`;

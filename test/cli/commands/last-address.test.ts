@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { resolveNodeAddress } from '#src/cli/commands/last-address.ts';
-import { NODE_INLINE_FLAGS } from '#src/cli/commands/node-settings.ts';
+import { resolveNodeAddress } from '#src/cli/commands/node/last-address.ts';
+import { NODE_INLINE_FLAGS } from '#src/cli/commands/node/node-settings.ts';
 import { readFlags } from '#src/cli/usage.ts';
 
 function directoryWith(t: ExecutionContext, files: Record<string, string>): string {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { type NamedRole, suggestRbacFix } from '#src/cli/commands/missing-binding.ts';
+import { type NamedRole, suggestRbacFix } from '#src/cli/commands/access/missing-binding.ts';
 
 const role = (name: string, verbs: string[], resources: string[], apiGroups = ['']): NamedRole => ({
   metadata: { name },

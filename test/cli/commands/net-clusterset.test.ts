@@ -5,7 +5,7 @@
 import test from 'ava';
 import { importedServiceName, relayEndpointSliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
-import { explainClustersetFlow } from '#src/cli/commands/net-clusterset.ts';
+import { explainClustersetFlow } from '#src/cli/commands/diagnosis/net-clusterset.ts';
 import type { RelayRoutingTable } from '#src/federation/services/relay-table.ts';
 import {
   serveFederationTraces,

@@ -4,7 +4,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { NODE_INLINE_FLAGS, readNodeSettings } from '#src/cli/commands/node-settings.ts';
+import { NODE_INLINE_FLAGS, readNodeSettings } from '#src/cli/commands/node/node-settings.ts';
 import { readFlags, UsageError } from '#src/cli/usage.ts';
 import { requireListenableAddresses } from '#src/host/own-addresses.ts';
 import { parseNodeConfig } from '#src/node/settings/config.ts';

@@ -1,6 +1,6 @@
 /** Tests how `kontiki down` inside a node's container detects that stopping the node also stops the container. */
 import test from 'ava';
-import { isContainerMainProcess } from '#src/cli/commands/own-container.ts';
+import { isContainerMainProcess } from '#src/cli/commands/node/own-container.ts';
 
 const SERVER = ['server', '--data', '/var/lib/kontiki', '--config', '/etc/kontiki/node.yaml'];
 const NODE = ['/usr/lib/kontiki/bin/node', '--max-semi-space-size=8', '/usr/lib/kontiki/app/main.js', ...SERVER];

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { listOccupiedEntries } from '#src/cli/commands/restore-directory.ts';
+import { listOccupiedEntries } from '#src/cli/commands/backup/restore-directory.ts';
 
 test('empty disks in a data directory are not in the way of a restore, and a file on one of them is', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-restore-'));

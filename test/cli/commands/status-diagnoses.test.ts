@@ -1,6 +1,6 @@
 import test from 'ava';
 import { MACHINE_DEGRADATIONS } from '#src/api/machine-conditions.ts';
-import { isBeyondClusterLines, withoutJudgedMachines } from '#src/cli/commands/status-diagnoses.ts';
+import { isBeyondClusterLines, withoutJudgedMachines } from '#src/cli/commands/diagnosis/status-diagnoses.ts';
 import type { ObjectIssue } from '#src/health/answers/answers.ts';
 
 for (const [state, reason] of Object.entries(MACHINE_DEGRADATIONS))

@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { describeEvictions } from '#src/cli/commands/status-evictions.ts';
+import { describeEvictions } from '#src/cli/commands/diagnosis/status-evictions.ts';
 
 const node = (name: string, status: string): Node => ({
   metadata: { name },

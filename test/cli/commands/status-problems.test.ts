@@ -1,5 +1,5 @@
 import test from 'ava';
-import { describeNodeProblems } from '#src/cli/commands/status-problems.ts';
+import { describeNodeProblems } from '#src/cli/commands/diagnosis/status-problems.ts';
 
 test('the failing parts of a node share one line only while its own disk is full', (t) => {
   const problems = ['telemetry', 'eviction'].map((part) => ({

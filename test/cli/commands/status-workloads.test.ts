@@ -1,5 +1,5 @@
 import test from 'ava';
-import { describeWaitingWorkloads } from '#src/cli/commands/status-workloads.ts';
+import { describeWaitingWorkloads } from '#src/cli/commands/diagnosis/status-workloads.ts';
 import type { ObjectIssue } from '#src/health/answers/answers.ts';
 
 test('status names the workloads that lack a Pod without a lost node, and not those that were replaced', async (t) => {

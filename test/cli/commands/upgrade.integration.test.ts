@@ -8,7 +8,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, s
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { requireReleaseCanReadRaftLog } from '#src/cli/commands/upgrade.ts';
+import { requireReleaseCanReadRaftLog } from '#src/cli/commands/cluster/upgrade.ts';
 import { installedProgram, installRelease } from '#src/cli/upgrade/installed.ts';
 import { readRelease, type ReleaseFile } from '#src/cli/upgrade/release-file.ts';
 import { PROJECT } from '#test/support/lab.ts';

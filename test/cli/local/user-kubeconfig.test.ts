@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { WHY_COMMAND_FLAGS } from '#src/cli/commands/why.ts';
+import { WHY_COMMAND_FLAGS } from '#src/cli/commands/diagnosis/why.ts';
 import {
   kubeconfigPathsOf,
   readKubeconfigCredentials,

@@ -8,7 +8,7 @@ import type { HttpFetchOptions } from '#src/base/ports/http.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { POOL_HANDSHAKES_MAX } from '#src/drivers/http/connection-pool.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { describeWebhookFailure } from '#src/server/registry/webhook-client.ts';
+import { describeWebhookFailure } from '#src/server/registry/extensions/webhook-client.ts';
 
 const http = createHttp();
 const authority = () => createCrypto().createAuthority({ commonName: 'hook.test', validityDays: 1 });

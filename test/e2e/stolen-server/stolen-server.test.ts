@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ClusterTopology } from '#src/local/layout.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { background, canMakeFullLab, eventually, FULL_LAB, type Lab, MAIN, PROJECT } from '#test/support/lab.ts';
 import { loseMachine } from '#test/support/lost-machine.ts';
 import { needs } from '#test/support/needs.ts';

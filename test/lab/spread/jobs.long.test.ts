@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { canMakeFullLab, canMakeNetns, createLab, eventually, FULL_LAB, MAIN, PROJECT } from '#test/support/lab.ts';
 import { loseMachine } from '#test/support/lost-machine.ts';
 import { needs } from '#test/support/needs.ts';

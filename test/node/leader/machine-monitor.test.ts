@@ -9,7 +9,7 @@ import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { BrokenPathObserver } from '#src/node/leader/broken-path.ts';
 import { LinkMeter } from '#src/node/leader/link-meter.ts';
 import { createMachineMonitor } from '#src/node/leader/machine-monitor.ts';
-import { CopySyncMeter } from '#src/volumes/process/sync-meter.ts';
+import { CopySyncMeter } from '#src/volumes/process/copies/sync-meter.ts';
 import { applyVolumeProblemReport, type VolumeProblemReport } from '#src/volumes/records/process-problems.ts';
 import { SlowDiskObserver } from '#src/volumes/records/slow-disks.ts';
 import { controlPlane } from '#test/support/control-plane.ts';

@@ -4,7 +4,7 @@ import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { architectureWarnings, imageRoutes } from '#src/node/routes/image-routes.ts';
 import { findRoute, type RoutePermissionsFor } from '#src/server/apiserver/route.ts';
-import { matchingNodeAuthorizerRule } from '#src/server/registry/node-authorizer.ts';
+import { matchingNodeAuthorizerRule } from '#src/server/registry/auth/node-authorizer.ts';
 import { CLUSTER_ROLES, CONFIG_MAPS } from '#src/api/resources.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';

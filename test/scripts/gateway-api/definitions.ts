@@ -17,7 +17,7 @@ const ANNOTATIONS = {
   'api-approved.kubernetes.io': 'https://github.com/kubernetes-sigs/gateway-api/pull/4530',
   'gateway.networking.k8s.io/bundle-version': 'v1.6.1',
   'gateway.networking.k8s.io/channel': 'standard',
-  // Distinguishes the built-in CRDs from those that users have installed (src/server/registry/shipped-definitions.ts).
+  // Distinguishes the built-in CRDs from those that users have installed (src/server/registry/extensions/shipped-definitions.ts).
   'kontiki/given': 'true',
   // Raise it with every change, or existing clusters keep their definitions.
   'kontiki/revision': '2',

@@ -13,7 +13,7 @@ import { oneOf, record, rule } from '../gateway-api/parts.ts';
 export const FILE = fileURLToPath(new URL('../../../cluster-config/manifests/volume-snapshots.jsonl', import.meta.url));
 const ANNOTATIONS = {
   'api-approved.kubernetes.io': 'https://github.com/kubernetes-csi/external-snapshotter/pull/814',
-  // Distinguishes the built-in CRDs from those that users have installed (src/server/registry/shipped-definitions.ts).
+  // Distinguishes the built-in CRDs from those that users have installed (src/server/registry/extensions/shipped-definitions.ts).
   'kontiki/given': 'true',
   // Raise it with every change, or existing clusters keep their definitions.
   'kontiki/revision': '1',

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { createSimWorld } from '#src/sim/clock.ts';
-import { batchedWatch, WATCH_BATCH_MS, WATCH_STREAM_DELIVERIES } from '#src/server/registry/batched-watch.ts';
-import type { RawObject } from '#src/server/registry/raw.ts';
+import { batchedWatch, WATCH_BATCH_MS, WATCH_STREAM_DELIVERIES } from '#src/server/registry/reads/batched-watch.ts';
+import type { RawObject } from '#src/server/registry/reads/raw.ts';
 import { pause } from '#src/base/loop.ts';
 import { settle } from '#test/support/virtual.ts';
 

@@ -7,9 +7,9 @@ import {
   WebhookConversionCache,
 } from '#src/api/custom/conversion.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
-import { DECODED_CACHE_BYTES_MAX, DecodedObjectCache } from '#src/server/registry/raw.ts';
+import { DECODED_CACHE_BYTES_MAX, DecodedObjectCache } from '#src/server/registry/reads/raw.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import { CEL_PROGRAMS_BYTES_MAX, CelProgramCache } from '#src/server/registry/programs.ts';
+import { CEL_PROGRAMS_BYTES_MAX, CelProgramCache } from '#src/server/registry/extensions/programs.ts';
 
 test('the cache of compiled CEL expressions is bounded in bytes, however long each expression is', (t) => {
   const programs = new CelProgramCache();

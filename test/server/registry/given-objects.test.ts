@@ -6,7 +6,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { readManifests } from '#src/host/manifests.ts';
-import { publishAuthenticationConfigMap } from '#src/server/registry/authentication-config.ts';
+import { publishAuthenticationConfigMap } from '#src/server/registry/auth/authentication-config.ts';
 import { applyDefaultManifests, defaultObjectExists } from '#src/server/registry/default-objects.ts';
 import { createMissingObjects, DEFAULT_NAMESPACES } from '#src/server/registry/first-objects.ts';
 import { definitions as ofGateways } from '#test/scripts/gateway-api/definitions.ts';

@@ -14,8 +14,8 @@ import { stripToCoreMetadata } from '#src/client/metadata-only.ts';
 import { createSimLog } from '#src/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { WRITE_BATCH_BYTES_MAX } from '#src/server/registry/commit.ts';
-import { LIST_PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
+import { WRITE_BATCH_BYTES_MAX } from '#src/server/registry/writes/commit.ts';
+import { LIST_PAGE_BYTES_MAX } from '#src/server/registry/reads/read.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
 import { sealedFixture } from './encryption/fixture.ts';
 

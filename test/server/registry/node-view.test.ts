@@ -6,7 +6,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
-import { findReferencedObjects } from '#src/server/registry/node-relations.ts';
+import { findReferencedObjects } from '#src/server/registry/auth/node-relations.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 const core = (resource: string): ResourceRef => ({ group: '', version: 'v1', resource });

@@ -7,7 +7,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { findKindByName } from '#src/api/kinds.ts';
 import { validateApplyConfiguration } from '#src/api/managed-fields/typed.ts';
 import { GO_VALUE_TEXT_LENGTH_MAX } from '#src/api/patch/go-text.ts';
-import { applyPatch } from '#src/server/registry/apply-patch.ts';
+import { applyPatch } from '#src/server/registry/writes/apply-patch.ts';
 import type { Patch } from '#src/client/client.ts';
 import { ADMIN, apiFixture } from '#test/support/api-fixture.ts';
 

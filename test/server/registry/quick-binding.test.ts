@@ -6,7 +6,7 @@ import test from 'ava';
 import { formatTime, type ManagedFieldsEntry } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { FastPodBindingPlanner } from '#src/server/registry/quick-binding.ts';
+import { FastPodBindingPlanner } from '#src/server/registry/writes/quick-binding.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
 

@@ -14,9 +14,9 @@ import {
   type FieldSelectorTerm,
 } from '#src/api/selectors.ts';
 import { decodeStoredObject, splitAroundRevision } from '#src/server/registry/bytes.ts';
-import { isServedAsStored, storedRawObject } from '#src/server/registry/raw.ts';
-import { parseObjectSelection } from '#src/server/registry/read.ts';
-import { createRawBytesFieldMatcher } from '#src/server/registry/skim-fields.ts';
+import { isServedAsStored, storedRawObject } from '#src/server/registry/reads/raw.ts';
+import { parseObjectSelection } from '#src/server/registry/reads/read.ts';
+import { createRawBytesFieldMatcher } from '#src/server/registry/reads/skim-fields.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { arbitraryObject } from '../../api/arbitrary-object.ts';
 

@@ -1,7 +1,7 @@
 /** Tests of the fields that the API server itself writes into objects of certain kinds. */
 import test from 'ava';
 import type { ApiKind } from '#src/api/kinds.ts';
-import type { NamedObject } from '#src/server/registry/raw.ts';
+import type { NamedObject } from '#src/server/registry/reads/raw.ts';
 import { prepareForCreate, prepareForUpdate } from '#src/server/registry/strategy.ts';
 import { kindNamed, makeObject, type Json } from '#test/support/api-object.ts';
 

@@ -6,7 +6,7 @@ import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { sharedContentFingerprintOf } from '#src/server/registry/validation-cache.ts';
+import { sharedContentFingerprintOf } from '#src/server/registry/writes/validation-cache.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { tokenKeys } from '#test/support/token-keys.ts';
 import { runFor } from '#test/support/virtual.ts';

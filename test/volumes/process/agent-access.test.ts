@@ -1,6 +1,6 @@
 /** Tests that an agent's messages wait for the cluster's permission, and that this wait is bounded. */
 import test from 'ava';
-import { AgentVolumeAccess } from '#src/volumes/process/agent-access.ts';
+import { AgentVolumeAccess } from '#src/volumes/process/links/agent-access.ts';
 import { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 

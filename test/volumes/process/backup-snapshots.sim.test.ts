@@ -10,7 +10,7 @@ import { SIM_DISK_PAGE_BYTES } from '#src/search/worlds/volumes/process/files.ts
 import { buildNumberedPages, writeIdOfPageBytes } from '#src/search/worlds/volumes/process/ledger.ts';
 import type { SimVolumeMachine } from '#src/search/worlds/volumes/process/node.ts';
 import { moveSimPodTo } from '#src/search/worlds/volumes/process/story-steps.ts';
-import { ServedVolume } from '#src/volumes/process/served-volume.ts';
+import { ServedVolume } from '#src/volumes/process/devices/served-volume.ts';
 
 /** A page that the simulated Pods leave alone. */
 const PAGE = 200;

@@ -8,7 +8,7 @@ import { crc32 } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
-import type { VolumeCopyFiles } from '#src/volumes/process/copy-files.ts';
+import type { VolumeCopyFiles } from '#src/volumes/process/copies/copy-files.ts';
 import {
   VOLUME_BLOCK_BYTES as BLOCK,
   VOLUME_REGION_BYTES,

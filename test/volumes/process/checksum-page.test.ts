@@ -1,6 +1,6 @@
 import test from 'ava';
 import { createPrng } from '#src/sim/random.ts';
-import { BLOCKS_PER_REGION, ChecksumPage } from '#src/volumes/process/checksum-page.ts';
+import { BLOCKS_PER_REGION, ChecksumPage } from '#src/volumes/process/checksums/checksum-page.ts';
 
 const HASHES = [0n, 0x1234_5678_9abc_def0n, 0xffff_ffff_0000_0001n, 0xffff_ffff_ffff_0000n];
 const HASH_MASK = 0xffff_ffff_ffff_0000n;

@@ -1,7 +1,7 @@
 /** Tests of the step in which a copy writes, syncs and stores its progress, with a disk whose calls the test finishes. */
 import test from 'ava';
 import type { SystemError, VolumeDisk, VolumeFileCall } from '#src/base/ports/volume-disk.ts';
-import { CopyStep } from '#src/volumes/process/copy-step.ts';
+import { CopyStep } from '#src/volumes/process/copies/copy-step.ts';
 import { VolumeCopyProtocol } from '#src/volumes/replication/copy.ts';
 import type { MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
 

@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { createClock } from '#src/drivers/clock.ts';
-import { createChecksumPageCache } from '#src/volumes/process/checksum-file.ts';
-import { sparseWritesOf } from '#src/volumes/process/extents.ts';
+import { createChecksumPageCache } from '#src/volumes/process/checksums/checksum-file.ts';
+import { sparseWritesOf } from '#src/volumes/process/snapshots/extents.ts';
 import { createLinuxVolumeStoragePorts } from '#src/volumes/process/linux.ts';
-import { LocalVolumeCopy } from '#src/volumes/process/local-copy.ts';
+import { LocalVolumeCopy } from '#src/volumes/process/copies/local-copy.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { type MessageToVolumeCopy, VOLUME_REGION_BYTES as MIB } from '#src/volumes/replication/messages.ts';
 

@@ -4,7 +4,13 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { VOLUME_COMMAND_ENV } from '#src/volumes/process/commands.ts';
-import { cleanUp, detach, listMountPoints, loopDevicesBelow, missingHere } from '#src/volumes/process/device.ts';
+import {
+  cleanUp,
+  detach,
+  listMountPoints,
+  loopDevicesBelow,
+  missingHere,
+} from '#src/volumes/process/devices/device.ts';
 import { needs } from '#test/support/needs.ts';
 
 const run = (program: string, ...args: string[]): unknown => execFileSync(program, args, { env: VOLUME_COMMAND_ENV });

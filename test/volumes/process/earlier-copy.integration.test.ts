@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
-import { createChecksumPageCache } from '#src/volumes/process/checksum-file.ts';
-import { readVolumeCopyMetadata } from '#src/volumes/process/copy-label.ts';
+import { createChecksumPageCache } from '#src/volumes/process/checksums/checksum-file.ts';
+import { readVolumeCopyMetadata } from '#src/volumes/process/copies/copy-label.ts';
 import { createLinuxVolumeStoragePorts } from '#src/volumes/process/linux.ts';
-import { LocalVolumeCopy } from '#src/volumes/process/local-copy.ts';
+import { LocalVolumeCopy } from '#src/volumes/process/copies/local-copy.ts';
 import { VOLUME_REGION_BYTES as MIB, type VolumeDiskResult } from '#src/volumes/replication/messages.ts';
 
 const FIXTURE = fileURLToPath(new URL('../../fixtures/volume-copies-5.tgz', import.meta.url));

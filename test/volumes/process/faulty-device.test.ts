@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { DeviceFault } from '#src/base/pod-faults.ts';
-import { type FaultyVolume, makeDeviceFaulty } from '#src/volumes/process/faulty-device.ts';
+import { type FaultyVolume, makeDeviceFaulty } from '#src/volumes/process/devices/faulty-device.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 const BLOCK = 4096;

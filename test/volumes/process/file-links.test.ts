@@ -1,8 +1,8 @@
 import test from 'ava';
 import type { VolumeConnection, VolumeNetwork, VolumeTlsCredentials } from '#src/base/ports/volume-network.ts';
 import { createClock } from '#src/drivers/clock.ts';
-import { encodeMessageToVolumeCopy, SHARED_FILES_MESSAGE_TYPE } from '#src/volumes/process/link-frames.ts';
-import { type VolumeLinkEvents, VolumeLinks } from '#src/volumes/process/links.ts';
+import { encodeMessageToVolumeCopy, SHARED_FILES_MESSAGE_TYPE } from '#src/volumes/process/links/link-frames.ts';
+import { type VolumeLinkEvents, VolumeLinks } from '#src/volumes/process/links/links.ts';
 
 /** An incoming connection whose frames arrive when the test says so. */
 class HeldConnection implements VolumeConnection {

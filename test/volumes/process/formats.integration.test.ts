@@ -8,14 +8,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { runVolumeCommand } from '#src/volumes/process/commands.ts';
-import { format } from '#src/volumes/process/device.ts';
-import { canExt4Grow, ext4Bytes } from '#src/volumes/process/ext4.ts';
+import { format } from '#src/volumes/process/devices/device.ts';
+import { canExt4Grow, ext4Bytes } from '#src/volumes/process/devices/ext4.ts';
 import {
   EXT4_FEATURES,
   FILE_SYSTEM_FORMATTERS,
   isFormatInterrupted,
   XFS_BYTES_MIN,
-} from '#src/volumes/process/formats.ts';
+} from '#src/volumes/process/devices/formats.ts';
 import { needs } from '#test/support/needs.ts';
 
 const OLD = process.env['KONTIKI_OLD_E2FSPROGS'];

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { freeBuffer } from '#src/base/free-buffer.ts';
-import { createFrameSplitter } from '#src/volumes/process/link-frames.ts';
+import { createFrameSplitter } from '#src/volumes/process/links/link-frames.ts';
 
 const FRAMES = [3, 90, 1, 12, 200, 7].map((length, index) => Buffer.alloc(length, index + 1));
 const STREAM = Buffer.concat(FRAMES.flatMap((frame) => [Buffer.of(frame.length, 0, 0, 0), frame]));

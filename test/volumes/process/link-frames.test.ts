@@ -6,7 +6,7 @@ import {
   decodeMessageToVolumeCopy,
   encodeMessageFromVolumeCopy,
   encodeMessageToVolumeCopy,
-} from '#src/volumes/process/link-frames.ts';
+} from '#src/volumes/process/links/link-frames.ts';
 import type { MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
 
 /** Joins the parts of a frame and strips its length prefix. */

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { seal } from '#src/volumes/process/mount-points.ts';
+import { seal } from '#src/volumes/process/mounts/mount-points.ts';
 
 test('seal replaces a mount point with a file and moves its stray files aside, and fails if they cannot be moved', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-seal-'));

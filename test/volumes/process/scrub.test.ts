@@ -1,6 +1,6 @@
 /** Tests of the pace at which a copy is scrubbed. */
 import test from 'ava';
-import { SCRUB_STEP_MS, ScrubSchedule } from '#src/volumes/process/scrub.ts';
+import { SCRUB_STEP_MS, ScrubSchedule } from '#src/volumes/process/checksums/scrub.ts';
 
 const DAY_MS = 86_400_000;
 

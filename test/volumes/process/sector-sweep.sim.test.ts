@@ -20,7 +20,7 @@ import {
 } from '#src/search/worlds/volumes/process/sector-stories.ts';
 import { readAndCheckVolumeSnapshot } from '#src/search/worlds/volumes/process/snapshots.ts';
 import { holdersOf, moveSimPodTo, NOTICED_MS } from '#src/search/worlds/volumes/process/story-steps.ts';
-import { CHECKSUM_SLOT_BYTES } from '#src/volumes/process/checksum-page.ts';
+import { CHECKSUM_SLOT_BYTES } from '#src/volumes/process/checksums/checksum-page.ts';
 import { isLong } from '#test/sim/seeds.ts';
 
 const SECTOR_BYTES = 512;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
-import { QuarantinedVolumeCopies } from '#src/volumes/process/set-aside.ts';
+import { QuarantinedVolumeCopies } from '#src/volumes/process/copies/set-aside.ts';
 
 test("discarding a volume's set-aside copies fails and keeps a copy whose label file cannot be read", async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-set-aside-'));

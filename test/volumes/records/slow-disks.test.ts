@@ -1,6 +1,6 @@
 /** Tests what is no evidence of a slow disk. test/node/leader/machine-monitor.test.ts follows the evidence to the verdict. */
 import test from 'ava';
-import { CopySyncMeter } from '#src/volumes/process/sync-meter.ts';
+import { CopySyncMeter } from '#src/volumes/process/copies/sync-meter.ts';
 import { SlowDiskObserver } from '#src/volumes/records/slow-disks.ts';
 
 /** Returns the report of a copy after one sync. */

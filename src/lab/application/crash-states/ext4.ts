@@ -1,6 +1,6 @@
 /**
  * Lists the files that an ext4 file system would show after its recovery, without mounting it. It knows the features with
- * which Kontiki formats a claim (src/volumes/process/formats.ts). The layout is that of the kernel's
+ * which Kontiki formats a claim (src/volumes/process/devices/formats.ts). The layout is that of the kernel's
  * Documentation/filesystems/ext4. It reads only metadata, so its work grows with the files, and not with the disk. Pure.
  * Read next: ext4-journal.ts.
  */

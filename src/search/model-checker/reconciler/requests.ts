@@ -8,9 +8,9 @@ import { isRecord } from '#src/base/is-record.ts';
 import type { Deletion, PatchType, Write } from '#src/client/client.ts';
 import { parseRequestTarget, type ResourceRoute } from '#src/server/apiserver/request-path.ts';
 import { toFailureStatus } from '#src/server/apiserver/status.ts';
-import type { NamedObject } from '#src/server/registry/raw.ts';
+import type { NamedObject } from '#src/server/registry/reads/raw.ts';
 import { conflictError, notFoundError } from '#src/server/registry/refusals.ts';
-import { toScaleSubresource } from '#src/server/registry/scale.ts';
+import { toScaleSubresource } from '#src/server/registry/writes/scale.ts';
 import {
   type ApplyOptions,
   type ObjectPool,

@@ -184,7 +184,7 @@ export class SimVolumeCopyDisk {
     const { cells } = data;
     const origin = ++this.#lastNumber;
     this.restore({ ...metadata, cells, durable: [...cells], unsynced: [], bootId: this.bootId, origin, snapshots: [] });
-    // Regions that have data but are not marked as written get marked, as src/volumes/process/unmarked-data.ts does.
+    // Regions that have data but are not marked as written get marked, as src/volumes/process/copies/unmarked-data.ts does.
     const { marks } = this.stored!;
     for (const region of marks.keys())
       if (this.#region(region).some((value) => value !== 0)) marks[region] ||= UNKNOWN_COPY_SYNC_MARK;

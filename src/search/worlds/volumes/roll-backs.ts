@@ -87,7 +87,7 @@ export class VolumeRollbackFaults {
 
   /**
    * Simulates the nodes, which set a volume copy aside when the volume record says so
-   * (src/volumes/process/own-copies.ts).
+   * (src/volumes/process/copies/own-copies.ts).
    */
   setCopiesAside(): void {
     const sim = this.#sim;

@@ -10,7 +10,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { type Identity, userInfoOf } from '#src/client/client.ts';
-import { AUDIT_DECISION, AuthorizationDeniedError } from '#src/server/registry/authorization-queries.ts';
+import { AUDIT_DECISION, AuthorizationDeniedError } from '#src/server/registry/auth/authorization-queries.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { RequestInfo } from '../request-info.ts';
 import { toFailureStatus } from '../status.ts';

@@ -3,7 +3,7 @@
  * existing objects, needs one seat for every hundred objects that it reads. Unlike in Kubernetes, a request also needs
  * one seat per megabyte.
  */
-import { LIST_PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
+import { LIST_PAGE_BYTES_MAX } from '#src/server/registry/reads/read.ts';
 import type { RequestInfo } from '../request-info.ts';
 
 /** The maximum number of seats that one request can need, as in Kubernetes. */

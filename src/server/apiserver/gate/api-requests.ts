@@ -1,7 +1,7 @@
 /** The gate's pipeline for the Kubernetes API. */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { noteAuthorized } from '#src/server/registry/authorization-queries.ts';
-import { yieldIfLargeWrite } from '#src/server/registry/large-writes.ts';
+import { noteAuthorized } from '#src/server/registry/auth/authorization-queries.ts';
+import { yieldIfLargeWrite } from '#src/server/registry/writes/large-writes.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { ExternalWaitTimer } from '#src/server/registry/waits.ts';
 import { ANONYMOUS_IDENTITY } from '../authenticate.ts';

@@ -2,7 +2,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
-import { AuthorizationDeniedError, NotPermittedError } from '#src/server/registry/authorization-queries.ts';
+import { AuthorizationDeniedError, NotPermittedError } from '#src/server/registry/auth/authorization-queries.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { ANONYMOUS_IDENTITY, isImpersonating, clientCertificateIdentity, unauthorizedError } from '../authenticate.ts';
 import type { RouteRequestLine, RoutePermission, NodeHttpRoute } from '../route.ts';

@@ -2,7 +2,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
-import { noteAuthorized } from '#src/server/registry/authorization-queries.ts';
+import { noteAuthorized } from '#src/server/registry/auth/authorization-queries.ts';
 import type { RequestAuditRecord } from '../audit/audit.ts';
 import type { FairnessSeat } from '../fairness/fairness.ts';
 import { sendReply, type NodeHttpRoute } from '../route.ts';

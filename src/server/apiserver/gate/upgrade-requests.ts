@@ -1,6 +1,6 @@
 /** The gate's pipeline for requests that switch to WebSocket or SPDY. */
 import type { HttpRequest, HttpUpgrade } from '#src/base/ports/http.ts';
-import { noteAuthorized } from '#src/server/registry/authorization-queries.ts';
+import { noteAuthorized } from '#src/server/registry/auth/authorization-queries.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isAggregatedRoute } from '../aggregated.ts';
 import type { RequestAuditRecord } from '../audit/audit.ts';

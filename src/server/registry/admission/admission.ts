@@ -9,7 +9,7 @@ import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { WriteOptions } from '#src/client/client.ts';
 import type { RegistryCore } from '../core.ts';
-import { causesAfterRatcheting } from '../ratchet.ts';
+import { causesAfterRatcheting } from '../writes/ratchet.ts';
 import {
   admissionConfigKind,
   type AdmissionEffect,

@@ -6,11 +6,11 @@ import { assert } from '#src/base/fault.ts';
 import type { TransactionCondition, StoreOperation, StoreKey, StoredValue } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { SharedContentFingerprint } from '../validation-cache.ts';
+import type { SharedContentFingerprint } from '../writes/validation-cache.ts';
 import type { AdmissionContext, ApiWriteContext } from '../core.ts';
-import type { SystemField } from '../metadata.ts';
-import type { NamedObject } from '../raw.ts';
-import type { ServiceAllocation } from '../services.ts';
+import type { SystemField } from '../writes/metadata.ts';
+import type { NamedObject } from '../reads/raw.ts';
+import type { ServiceAllocation } from '../services/services.ts';
 
 export type AdmissionOperation = 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
 

@@ -11,7 +11,7 @@ import type {
   ValidatingAdmissionPolicySpec,
 } from '#src/api/objects/admission.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
-import type { AdmissionCelResultType } from '../programs.ts';
+import type { AdmissionCelResultType } from '../extensions/programs.ts';
 import { type AdmissionPlugin, isExternalWrite } from './attributes.ts';
 
 type Found = [field: string, expression: string | undefined, result: AdmissionCelResultType];

@@ -6,11 +6,11 @@ import type { StoreOperation, TransactionCondition } from '#src/base/store/comma
 import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { encodeMarkerKeyValue } from '../bytes.ts';
 import { crdGroupNamesKey, objectKeyRange } from '../keys.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import type { AdmissionPlugin } from './attributes.ts';
 
 /**
- * The names of a custom resource are accepted if no other CRD in the group has them (../definitions.ts). Every write of
+ * The names of a custom resource are accepted if no other CRD in the group has them (../extensions/definitions.ts). Every write of
  * a CRD also writes a key for its group, so two CRDs that are written concurrently conflict, and the later write is
  * replanned.
  */

@@ -4,7 +4,7 @@ import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
-import { SUPERUSER_NAMES } from '../authorize.ts';
+import { SUPERUSER_NAMES } from '../auth/authorize.ts';
 import type { AdmissionPlugin } from './attributes.ts';
 
 type Found = [field: string, ip: string][];

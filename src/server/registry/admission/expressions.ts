@@ -11,9 +11,9 @@ import {
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { MatchCondition } from '#src/api/objects/admission.ts';
-import { isPathAllowed } from '../authorize-path.ts';
-import { isRequestAuthorized } from '../authorize.ts';
-import type { AdmissionCelResultType, CelProgramCache } from '../programs.ts';
+import { isPathAllowed } from '../auth/authorize-path.ts';
+import { isRequestAuthorized } from '../auth/authorize.ts';
+import type { AdmissionCelResultType, CelProgramCache } from '../extensions/programs.ts';
 import { serviceAccountGroups, serviceAccountUserName } from '../tokens/claims.ts';
 import type { AdmissionAttributes } from './attributes.ts';
 import { storedNamespaceOfWrite, toMatchedVersion } from './match.ts';

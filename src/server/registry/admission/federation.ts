@@ -23,7 +23,7 @@ import {
   OWNER_CLUSTER_LABEL,
   PROPAGATED_EDITS_ANNOTATION,
 } from '#src/api/well-known.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
 
 const GROUP = 'policy.karmada.io';

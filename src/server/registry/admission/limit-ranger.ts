@@ -4,7 +4,7 @@ import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { LimitRange, LimitRangeItem } from '#src/api/objects/policy.ts';
 import { compareQuantity, formatQuantity, parseQuantity, type Quantity } from '#src/api/quantity.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import { forbiddenError } from '../refusals.ts';
 import {
   isExternalWrite,

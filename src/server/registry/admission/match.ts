@@ -6,7 +6,7 @@ import type { LabelSelector } from '#src/api/objects/reference.ts';
 import type { RuleWithOperations } from '#src/api/objects/admission.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { isNamespaceKind } from '../namespaces.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import { requireBuiltInKind, type AdmissionAttributes } from './attributes.ts';
 
 const NAMESPACES = requireBuiltInKind('', 'v1', 'namespaces');

@@ -15,8 +15,8 @@ import type {
 import { JsonPatchTestFailed } from '#src/api/patch/json-patch.ts';
 import { CelMap, celFromJson, celToJson, type CelValue } from '#src/api/cel/cel.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { applyPatch, subresourceBodyType } from '../apply-patch.ts';
-import type { NamedObject } from '../raw.ts';
+import { applyPatch, subresourceBodyType } from '../writes/apply-patch.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import { forbiddenError } from '../refusals.ts';
 import type { AdmissionAttributes } from './attributes.ts';
 import {
@@ -33,7 +33,7 @@ import {
   type BoundAdmissionPolicy,
 } from './policies.ts';
 import { replaceObjectContent, replaceSubresourceBody } from './replace-object.ts';
-import type { AdmissionCelResultType } from '../programs.ts';
+import type { AdmissionCelResultType } from '../extensions/programs.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const IGNORED: ExpiringProblemKind = {

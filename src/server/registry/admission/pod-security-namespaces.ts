@@ -6,7 +6,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodSecurityPolicyLevel } from '#src/api/pod-security.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import { type AdmissionAttributes, requireBuiltInKind } from './attributes.ts';
 import {
   formatPodSecurityPolicy,

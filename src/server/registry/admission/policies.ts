@@ -14,12 +14,12 @@ import type {
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { objectKeyRange, objectStoreKey } from '../keys.ts';
-import { decodeObjectAsKind, type NamedObject } from '../raw.ts';
-import { mayMatchLabelSelector } from '../skim-metadata.ts';
+import { decodeObjectAsKind, type NamedObject } from '../reads/raw.ts';
+import { mayMatchLabelSelector } from '../reads/skim-metadata.ts';
 import { admissionConfigKind, type AdmissionAttributes } from './attributes.ts';
 import type { AdmissionCelVariables, AdmissionCostBudget } from './expressions.ts';
 import { type AdmissionMatchCriteria, admissionMatchedKind, isExemptFromWebhooks } from './match.ts';
-import type { AdmissionCelResultType } from '../programs.ts';
+import type { AdmissionCelResultType } from '../extensions/programs.ts';
 
 export const NO_POLICY_PARAMS_MESSAGE = 'no params found for policy binding with `Deny` parameterNotFoundAction';
 

@@ -1,6 +1,6 @@
 /** Priority: turns priorityClassName into a number and a preemption policy; at most one class is the default. */
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import { forbiddenError } from '../refusals.ts';
 import { isPodKind, requireBuiltInKind, type AdmissionPlugin, type AdmissionAttributes } from './attributes.ts';
 

@@ -16,7 +16,7 @@ import {
   quantityWholeValue,
 } from '#src/api/quantity.ts';
 import { BETA_STORAGE_CLASS_ANNOTATION } from '#src/api/well-known.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import { isPodKind } from './attributes.ts';
 import { totalPodQuantities } from './pod-resources.ts';
 

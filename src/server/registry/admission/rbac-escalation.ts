@@ -1,11 +1,11 @@
 /** Nobody can grant permissions that they do not have: roles and bindings are compared with the permissions of the writer. */
 import { deepEqual } from '#src/api/object.ts';
 import type { ClusterRole, PolicyRule, RoleRef } from '#src/api/objects/access.ts';
-import { isRequestAuthorized } from '../authorize.ts';
-import { rbacRulesCoverRule } from '../rbac.ts';
+import { isRequestAuthorized } from '../auth/authorize.ts';
+import { rbacRulesCoverRule } from '../auth/rbac.ts';
 import { forbiddenError, notFoundError } from '../refusals.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 
 const GROUP = 'rbac.authorization.k8s.io';
 const ROLES = ['roles', 'clusterroles'];

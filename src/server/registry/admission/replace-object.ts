@@ -1,5 +1,5 @@
 /** Replaces the object of a write with the result of mutating webhooks and policies. */
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 
 /** Replaces the body of a subresource, but not its kind. */
 export function replaceSubresourceBody(object: NamedObject, by: NamedObject): void {

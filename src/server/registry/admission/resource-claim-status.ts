@@ -10,7 +10,7 @@ import { RESOURCE_CLAIMS } from '#src/api/resources.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { Identity } from '#src/client/client.ts';
-import { isRequestAuthorized } from '../authorize.ts';
+import { isRequestAuthorized } from '../auth/authorize.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
 
 type ClaimStatus = NonNullable<ResourceClaim['status']>;

@@ -13,7 +13,7 @@ import type { StoreOperation } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { RegistryCore } from '../core.ts';
 import { QUOTA_RECOUNT_COUNTER_NAME, quotaCounterKey } from '../keys.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import { forbiddenError } from '../refusals.ts';
 import {
   isPodKind,

@@ -5,7 +5,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { RuntimeClass } from '#src/api/objects/policy.ts';
 import { decodeStoredObject } from '../bytes.ts';
 import { objectStoreKey } from '../keys.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import { forbiddenError } from '../refusals.ts';
 import { isPodKind, type AdmissionPlugin, type AdmissionAttributes, isExternalWrite } from './attributes.ts';
 

@@ -5,7 +5,7 @@ import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import { forbiddenError } from '../refusals.ts';
 import { POD_TOKEN_LIFETIME_SECONDS } from '../tokens/tokens.ts';
 import { isPodKind, requireBuiltInKind, type AdmissionPlugin, type AdmissionAttributes } from './attributes.ts';

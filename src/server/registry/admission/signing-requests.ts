@@ -2,7 +2,7 @@
 import { deepEqual } from '#src/api/object.ts';
 import type { CertificateSigningRequest, ClusterTrustBundle } from '#src/api/objects/access.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
-import { isRequestAuthorized, SUPERUSER_NAMES } from '../authorize.ts';
+import { isRequestAuthorized, SUPERUSER_NAMES } from '../auth/authorize.ts';
 import { forbiddenError } from '../refusals.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
 

@@ -7,7 +7,7 @@ import type {
   ValidatingAdmissionPolicyBinding,
   ValidatingAdmissionPolicySpec,
 } from '#src/api/objects/admission.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import { forbiddenError } from '../refusals.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
 import {

@@ -5,8 +5,8 @@ import type { WebhookClientConfig } from '#src/api/objects/admission.ts';
 import type { WebhookReviewVersion } from '#src/api/review-versions.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { userInfoOf } from '#src/client/client.ts';
-import type { NamedObject } from '../raw.ts';
-import { postToWebhook } from '../webhook-client.ts';
+import type { NamedObject } from '../reads/raw.ts';
+import { postToWebhook } from '../extensions/webhook-client.ts';
 import type { AdmissionAttributes, SubresourceBodyKind } from './attributes.ts';
 import { toMatchedVersion } from './match.ts';
 

@@ -5,7 +5,7 @@
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { StateIndependentRejection } from '../final-refusal.ts';
+import { StateIndependentRejection } from '../writes/final-refusal.ts';
 
 const REMEDY =
   "Repair its server, or find it with 'kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations' and delete it.";

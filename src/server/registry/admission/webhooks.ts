@@ -14,12 +14,12 @@ import type {
 import { chooseWebhookReviewVersion } from '#src/api/review-versions.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { applyPatch, type PatchedType, subresourceBodyType } from '../apply-patch.ts';
-import { planWithWebhookConversions } from '../conversion.ts';
+import { applyPatch, type PatchedType, subresourceBodyType } from '../writes/apply-patch.ts';
+import { planWithWebhookConversions } from '../extensions/conversion.ts';
 import { ObjectVersionRejection } from '../core.ts';
-import { StateIndependentRejection } from '../final-refusal.ts';
+import { StateIndependentRejection } from '../writes/final-refusal.ts';
 import { objectStoreKey } from '../keys.ts';
-import type { NamedObject } from '../raw.ts';
+import type { NamedObject } from '../reads/raw.ts';
 import { badRequest } from '../refusals.ts';
 import { admissionConfigKind, type AdmissionAttributes } from './attributes.ts';
 import { admissionMatchedKind, convertBetweenVersions, isExemptFromWebhooks, toMatchedVersion } from './match.ts';

@@ -13,7 +13,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { EncryptedValueSummary, StoredValue, StoreEvent, StoreKey } from '#src/base/store/command.ts';
-import { scanObjectSummary } from '../skim-fields.ts';
+import { scanObjectSummary } from '../reads/skim-fields.ts';
 import { encryptedKeyPrefixes, type Keyring } from './keyring.ts';
 import {
   type DataEncryptionKey,

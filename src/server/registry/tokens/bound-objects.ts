@@ -2,7 +2,7 @@
 import { findKindByResource } from '#src/api/kinds.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { objectStoreKey } from '../keys.ts';
-import type { DecodedObjectCache, NamedObject } from '../raw.ts';
+import type { DecodedObjectCache, NamedObject } from '../reads/raw.ts';
 
 /** Looks up an object of the core API group. The result is shared and must not be modified. */
 export function lookUpCoreObject(

@@ -19,8 +19,8 @@ import {
 } from '#src/base/crash-states.ts';
 import { assert, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { FaultyVolume } from '../faulty-device.ts';
-import { FUSE_FILE_ERRNO } from '../fuse.ts';
+import type { FaultyVolume } from '../devices/faulty-device.ts';
+import { FUSE_FILE_ERRNO } from '../devices/fuse.ts';
 import { HeldRequests } from './held-requests.ts';
 import { type ChangedBlock, MemoryDisk } from './memory-disk.ts';
 import { LINUX_PAGE_CACHE, type PageCacheControl } from './page-cache.ts';

@@ -2,7 +2,7 @@
 import { closeSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { loadPipeHandleClass } from '#src/volumes/process/fuse.ts';
+import { loadPipeHandleClass } from '#src/volumes/process/devices/fuse.ts';
 import { SHARED_FUSE_REQUEST_BYTES_MAX } from '#src/volumes/shared/kernel.ts';
 import type { FuseConnection } from '#src/volumes/shared/ports.ts';
 

@@ -23,7 +23,7 @@ import { createSimWorld } from '#src/sim/clock.ts';
 import { createPrng } from '#src/sim/random.ts';
 import { Ext4Volume } from '#src/search/worlds/volumes/shared/ext4.ts';
 import { SIM_ERRNO, SimSystemCalls } from '#src/search/worlds/volumes/shared/system-calls.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { openSharedVolumeFileSystem } from '#src/volumes/shared/linux/libc.ts';
 import { needs } from '#test/support/needs.ts';
 import { isPrivilegedRoot } from '#test/support/privileges.ts';

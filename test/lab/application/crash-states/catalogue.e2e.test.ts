@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { CRASH_MISTAKE_KINDS, type CrashMistakeKind } from '#src/lab/application/crash-states/mistake-kinds.ts';
-import { missingHere } from '#src/volumes/process/device.ts';
+import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 

@@ -18,8 +18,8 @@ import { CrashRecord, ZERO_BLOCK } from '#src/lab/application/crash-states/recor
 import { cutsToCompare, findCrashStates, spreadSample } from '#src/lab/application/crash-states/states.ts';
 import { createPrng } from '#src/sim/random.ts';
 import { DivertedDisks } from '#src/volumes/process/crash-states/diverted-disks.ts';
-import { attach, cleanUp, format, missingHere, mountDevice, mountFuse } from '#src/volumes/process/device.ts';
-import { FuseFile, type FuseFileRequestHandler, openFuse } from '#src/volumes/process/fuse.ts';
+import { attach, cleanUp, format, missingHere, mountDevice, mountFuse } from '#src/volumes/process/devices/device.ts';
+import { FuseFile, type FuseFileRequestHandler, openFuse } from '#src/volumes/process/devices/fuse.ts';
 import { isLong } from '#test/sim/seeds.ts';
 import { needs } from '#test/support/needs.ts';
 

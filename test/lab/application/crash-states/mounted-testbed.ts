@@ -14,8 +14,8 @@ import type { CrashTestbed } from '#src/lab/application/crash-states/testbed.ts'
 import type { ApplicationExperiment } from '#src/lab/application/experiment.ts';
 import { runVolumeCommand, VOLUME_COMMAND_ENV } from '#src/volumes/process/commands.ts';
 import { DivertedDisks } from '#src/volumes/process/crash-states/diverted-disks.ts';
-import { attach, cleanUp, format, mountFuse, unmountUnused } from '#src/volumes/process/device.ts';
-import { FuseFile, type FuseFileRequestHandler, openFuse } from '#src/volumes/process/fuse.ts';
+import { attach, cleanUp, format, mountFuse, unmountUnused } from '#src/volumes/process/devices/device.ts';
+import { FuseFile, type FuseFileRequestHandler, openFuse } from '#src/volumes/process/devices/fuse.ts';
 
 const BYTES = 32 * 1024 * 1024;
 const SLEEP_MS = 3000;

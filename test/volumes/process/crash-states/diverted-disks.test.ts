@@ -2,7 +2,7 @@ import test from 'ava';
 import type { TakenDiskEvents } from '#src/base/crash-states.ts';
 import { DivertedDisks } from '#src/volumes/process/crash-states/diverted-disks.ts';
 import { MemoryDisk } from '#src/volumes/process/crash-states/memory-disk.ts';
-import type { FuseFileRequestHandler } from '#src/volumes/process/fuse.ts';
+import type { FuseFileRequestHandler } from '#src/volumes/process/devices/fuse.ts';
 import fc, { describeFailure, runs } from '#test/support/fast-check.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 

@@ -5,7 +5,7 @@
 import { isFault } from '#src/base/fault.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { isBackupSnapshot } from '#src/volumes/record.ts';
-import { REPLICATED_TOPOLOGY_KEY, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
+import { REPLICATED_TOPOLOGY_KEY, type CsiRequest } from '#src/volumes/process/mounts/csi-calls.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { SimVolumeClaim, type VolumeProcessSim } from './claim.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';

@@ -3,8 +3,8 @@
  * permissions.
  */
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import type { CsiRequest } from '#src/volumes/process/csi-calls.ts';
-import { VolumeLinks } from '#src/volumes/process/links.ts';
+import type { CsiRequest } from '#src/volumes/process/mounts/csi-calls.ts';
+import { VolumeLinks } from '#src/volumes/process/links/links.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeClusterRequest } from '#src/volumes/records/messages.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';

@@ -3,7 +3,7 @@
  * node.
  */
 import { createLoop } from '#src/base/loop.ts';
-import type { CsiRequest } from '#src/volumes/process/csi-calls.ts';
+import type { CsiRequest } from '#src/volumes/process/mounts/csi-calls.ts';
 import type { VolumeProcessCluster } from './cluster.ts';
 import type { SimVolumeKernel } from './kernel.ts';
 import { type PossiblePageValues, SimPageWriteHistory } from './ledger.ts';

@@ -1,8 +1,8 @@
 /** FUSE, loop devices and mounts of a simulated machine. Its only file system has one superblock, in the first page. */
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import type { SyncTarget } from '#src/volumes/process/device.ts';
-import type { FuseFileRequestHandler } from '#src/volumes/process/fuse.ts';
+import type { SyncTarget } from '#src/volumes/process/devices/device.ts';
+import type { FuseFileRequestHandler } from '#src/volumes/process/devices/fuse.ts';
 import type { VolumeFuseFile, VolumeKernel } from '#src/volumes/process/machine.ts';
 import type { SimWorld } from '#src/sim/clock.ts';
 import type { Prng } from '#src/sim/random.ts';

@@ -5,7 +5,7 @@ import type { LogFields } from '#src/base/ports/log.ts';
 import type { VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
 import type { VolumeProcess } from '#src/base/ports/volume-process.ts';
 import { createVolumeContentHandler } from '#src/volumes/process/content.ts';
-import { createCsiCallHandlers, type CsiCallHandlers, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
+import { createCsiCallHandlers, type CsiCallHandlers, type CsiRequest } from '#src/volumes/process/mounts/csi-calls.ts';
 import type { InheritedVolume } from '#src/volumes/process/handover.ts';
 import type { SharedVolumes, VolumeProcessPorts } from '#src/volumes/process/machine.ts';
 import { VolumesProcess } from '#src/volumes/process/process.ts';
@@ -238,7 +238,7 @@ export class SimVolumeMachine {
     return life;
   }
 
-  /** Runs a volume process in the same way as src/cli/commands/volumes.ts. */
+  /** Runs a volume process in the same way as src/cli/commands/companions/volumes.ts. */
   #run(life: SimProcessIncarnation, inherited?: InheritedVolume[]): void {
     const openFiles = new Set<VolumeFileHandle>();
     const log = (message: string): void => this.#sim.logged(this.name, message);

@@ -4,7 +4,7 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import type { StagedVolume } from '#src/volumes/process/mounts.ts';
+import type { StagedVolume } from '#src/volumes/process/mounts/mounts.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 import { SharedVolumeGrower } from '#src/volumes/shared/growth.ts';
