@@ -1,7 +1,7 @@
 /*
  * What Node takes from libatomic.so.1, for machines that lack this library (Debian has it in libatomic1, which comes with
  * gcc and not by itself). .build/atomic.b64 holds it compiled for x86-64, .build/atomic-arm64.b64 for arm64.
- * test/scripts/machine-code.ts rebuilds both.
+ * .build/generators/machine-code.ts rebuilds both.
  */
 typedef unsigned long size;
 

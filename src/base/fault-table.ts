@@ -1,7 +1,7 @@
 /**
  * Every fault that Kontiki can inject: what it can hit, what it does there, its options, and the evidence that it has
  * acted. The command, `startCluster`, the readers of experiments, their schema and the manual take their lists from here.
- * After a change, run test/scripts/faults.ts. Pure.
+ * After a change, run .build/generators/faults.ts. Pure.
  * Read next: fault-request.ts (as users write one), src/node/faults/faults.ts (on a cluster), src/sim/fault-injector.ts.
  */
 

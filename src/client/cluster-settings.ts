@@ -1,6 +1,6 @@
 /**
  * The cluster-wide settings and where they are stored. Users write them into the single Settings object, which has one
- * section per subject (test/scripts/settings-kind.ts), or into ConfigMaps in kube-system, as in earlier releases. Pure,
+ * section per subject (.build/generators/settings-kind.ts), or into ConfigMaps in kube-system, as in earlier releases. Pure,
  * except for the functions that read the objects.
  */
 import type { KubeObject } from '#src/api/object.ts';

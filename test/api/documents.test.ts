@@ -10,7 +10,7 @@ import { findTypeSchema, API_TYPE_SCHEMAS, requireTypeSchema } from '#src/api/fa
 import { BUILT_IN_KINDS, findKindByName, findKindByResource, typeNameOf } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { buildOpenApiV3Document, openApiV3Parts, openApiV3Paths } from '#src/api/openapi.ts';
-import { objectsSources } from '#test/scripts/objects.ts';
+import { objectsSources } from '../../.build/generators/objects.ts';
 
 type Json = Record<string, unknown>;
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
@@ -268,10 +268,10 @@ test('an Event converts between core/v1 and events.k8s.io/v1 without loss', (t) 
   t.is(convertToVersion(core, stored), stored);
 });
 
-test('src/api/objects/ matches what test/scripts/objects.ts generates from the type table', (t) => {
+test('src/api/objects/ matches what .build/generators/objects.ts generates from the type table', (t) => {
   for (const [file, source] of objectsSources()) {
     const text = readFileSync(new URL(`../../src/api/objects/${file}`, import.meta.url), 'utf8');
-    t.is(text, source, `${file}; run: node test/scripts/objects.ts`);
+    t.is(text, source, `${file}; run: npm run generate`);
   }
 });
 

@@ -37,6 +37,6 @@ for (const { title, root, types } of FIELD_SUPPORT_TABLES) {
   });
 }
 
-test('docs/reference/fields.md matches the effects tables (regenerate with node test/scripts/fields.ts)', (t) => {
+test('docs/reference/fields.md matches the effects tables (regenerate with npm run generate)', (t) => {
   t.is(partOf('fields.ts'), renderFieldSupportDocs());
 });

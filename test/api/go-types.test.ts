@@ -1,4 +1,4 @@
-/** Compares the type tables with the recorded Go types of Kubernetes. test/scripts/kubernetes-types.ts records them. */
+/** Compares the type tables with the recorded Go types of Kubernetes. .build/generators/kubernetes-types.ts records them. */
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { decodeObject } from '#src/api/decode.ts';
@@ -17,7 +17,7 @@ const recorded = readRecordedGoTypes();
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value).replaceAll('"90s"', '"1m30s"'));
 
 test('the type tables and served kinds equal the Go types of the version that we claim', (t) => {
-  t.is(recorded.version, KUBERNETES_VERSION, 'run node test/scripts/kubernetes-types.ts --write');
+  t.is(recorded.version, KUBERNETES_VERSION, 'run node .build/generators/kubernetes-types.ts --write');
   t.deepEqual(unexplainedDifferences(recorded).map(describeDifference), []);
 });
 

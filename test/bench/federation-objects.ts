@@ -20,7 +20,7 @@ import {
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
-import { definitions } from '#test/scripts/federation/definitions.ts';
+import { definitions } from '../../.build/generators/federation/definitions.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 import { row, titles } from './load.ts';
 

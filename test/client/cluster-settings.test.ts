@@ -17,7 +17,7 @@ import {
 } from '#src/client/cluster-settings.ts';
 import { CLUSTER_SETTINGS_VALIDATORS } from '#src/node/shared-parts.ts';
 import { applyDefaultManifests } from '#src/server/registry/default-objects.ts';
-import { FILE, fileText, OBJECTS } from '#test/scripts/settings-kind.ts';
+import { FILE, fileText, OBJECTS } from '../../.build/generators/settings-kind.ts';
 import { refusal } from '#test/server/registry/admission/support.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 
@@ -142,7 +142,7 @@ test('the API warns about a ConfigMap that the Settings object overrides, and ab
   t.regex((await patch({ backups: null })) ?? '', /spec\.backups is no longer set: 'kubectl apply' removes/);
 });
 
-test('the Settings CRD manifest matches its generator; if not, run test/scripts/settings-kind.ts', (t) => {
+test('the Settings CRD manifest matches its generator; if not, run .build/generators/settings-kind.ts', (t) => {
   t.is(readFileSync(FILE, 'utf8'), fileText());
 });
 

@@ -10,7 +10,7 @@ import { subcommandOf } from '#src/cli/usage-forms.ts';
 import { COMMAND_EXAMPLES } from '#test/support/command-examples.ts';
 import { commandsPage } from '#test/support/commands-page.ts';
 
-test('docs/reference/commands.md is up to date (regenerate it with node test/scripts/commands.ts)', async (t) => {
+test('docs/reference/commands.md is up to date (regenerate it with npm run generate)', async (t) => {
   t.is(readFileSync(new URL('../../docs/reference/commands.md', import.meta.url), 'utf8'), await commandsPage());
 });
 

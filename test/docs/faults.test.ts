@@ -10,7 +10,7 @@ const read = (path: string): string => readFileSync(new URL(`../../${path}`, imp
 const withoutLayout = (text: string): string[] => text.replaceAll(/-{3,}/g, '-').split(/\s+/);
 
 for (const [path, update] of Object.entries(FAULT_PAGES))
-  test(`${path} follows the table of faults; test/scripts/faults.ts updates it`, (t) => {
+  test(`${path} follows the table of faults; .build/generators/faults.ts updates it`, (t) => {
     t.deepEqual(withoutLayout(read(path)), withoutLayout(update(read(path))));
   });
 

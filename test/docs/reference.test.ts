@@ -29,7 +29,7 @@ function section(page: string, heading: string): string {
 const firstColumn = (page: string, heading: string): string[] =>
   all(section(page, heading), /^\| ([^|]*)\|/gm).flatMap(spans);
 
-test('node-settings.md shows the table of settings; test/scripts/node-settings.ts writes it', (t) => {
+test('node-settings.md shows the table of settings; .build/generators/node-settings.ts writes it', (t) => {
   t.is(partOf('node-settings.ts'), renderNodeSettingDocs());
 });
 
@@ -56,7 +56,7 @@ test('checks.md lists every check of kontiki doctor, every test of kontiki check
   t.deepEqual(sorted(listed), sorted([...files, PROBLEMS_FILE]));
 });
 
-test('ingress.md shows the table of annotations; test/scripts/annotations.ts writes it', (t) => {
+test('ingress.md shows the table of annotations; .build/generators/annotations.ts writes it', (t) => {
   t.is(partOf('annotations.ts'), renderAnnotationDocs());
 });
 

@@ -1,6 +1,6 @@
 /** Checks that the machine code stored as base64 equals what its source compiles to. */
 import { readFileSync } from 'node:fs';
-import { COMPILERS, MACHINE_CODE_FILES, rebuildMachineCode } from '#test/scripts/machine-code.ts';
+import { COMPILERS, MACHINE_CODE_FILES, rebuildMachineCode } from '../../.build/generators/machine-code.ts';
 import { needs } from '#test/support/needs.ts';
 
 /** The base64 text of a file: all of it, or the string literals in its call of `Buffer.from`. */
@@ -11,7 +11,7 @@ function storedIn(file: string): string {
 }
 
 for (const file of MACHINE_CODE_FILES)
-  needs('the compilers in KONTIKI_COMPILERS (test/scripts/machine-code.ts)', COMPILERS !== undefined)(
+  needs('the compilers in KONTIKI_COMPILERS (.build/generators/machine-code.ts)', COMPILERS !== undefined)(
     `the machine code in ${file} equals a fresh build of its source`,
     (t) => void t.is(storedIn(file), rebuildMachineCode(file)),
   );

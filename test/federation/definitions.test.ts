@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
-import { definitions, FILE, fileText } from '#test/scripts/federation/definitions.ts';
+import { definitions, FILE, fileText } from '../../.build/generators/federation/definitions.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 let known: Promise<ApiFixture> | undefined;
@@ -35,7 +35,7 @@ async function refusalOf(resource: string, spec: object): Promise<string> {
   }
 }
 
-test("the federation's CRD manifest is up to date (regenerate it with test/scripts/federation/definitions.ts)", (t) => {
+test("the federation's CRD manifest is up to date (regenerate it with .build/generators/federation/definitions.ts)", (t) => {
   t.is(readFileSync(FILE, 'utf8'), fileText());
 });
 

@@ -14,7 +14,7 @@ test('the shipped schema has what the readers know', (t) => {
   t.deepEqual(
     JSON.parse(readFileSync(EXPERIMENT_SCHEMA_FILE, 'utf8')),
     schema,
-    'run test/scripts/experiment-schema.ts',
+    'run .build/generators/experiment-schema.ts',
   );
   const [measurement, story] = schema.anyOf.map(({ properties }) => properties!);
   t.true(measurement!['tier']!.enum!.includes('nodes'));

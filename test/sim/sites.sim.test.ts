@@ -6,7 +6,7 @@ import { ExperimentRunner } from '#src/lab/real/simulation/player.ts';
 import { runAsyncSimulation } from '#src/lab/real/simulation/event-loop.ts';
 import { PLANTED_SITE_BUGS, type PlantedSiteBug, SITE_BUG_VIOLATION_KINDS } from '#src/sim/sites/planted-bugs.ts';
 import { MultiSiteSimRun, runMultiSiteSimulation } from '#src/sim/sites/run.ts';
-import { definitions } from '#test/scripts/federation/definitions.ts';
+import { definitions } from '../../.build/generators/federation/definitions.ts';
 import { isLong, seedsOf } from './seeds.ts';
 
 const federationKinds = definitions();

@@ -1,5 +1,5 @@
 /**
- * A transcript for each command, with notes that its flags do not cover. `npx node test/scripts/commands.ts` writes
+ * A transcript for each command, with notes that its flags do not cover. `npm run generate` writes
  * docs/reference/commands.md from both. `about` is Markdown with links relative to that page.
  */
 interface Example {

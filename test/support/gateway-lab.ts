@@ -10,7 +10,7 @@ import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { createSimCrypto } from '#src/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { definitions } from '#test/scripts/gateway-api/definitions.ts';
+import { definitions } from '../../.build/generators/gateway-api/definitions.ts';
 import { controlPlane, holding } from './control-plane.ts';
 import { playedTable } from './ingress-lab.ts';
 import { usualAnswersInMemory } from './usual-answers.ts';

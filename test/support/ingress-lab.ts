@@ -19,7 +19,7 @@ import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { createSimCrypto } from '#src/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
-import { definitions } from '#test/scripts/gateway-api/definitions.ts';
+import { definitions } from '../../.build/generators/gateway-api/definitions.ts';
 import { controlPlane } from './control-plane.ts';
 import { usualAnswersInMemory } from './usual-answers.ts';
 

@@ -6,8 +6,8 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 const DOCS = new URL('../../docs/', import.meta.url);
 
 function around(script: string): { file: URL; page: string; from: number; to: number } {
-  const begin = `<!-- written by test/scripts/${script} -->\n\n`;
-  const end = `\n<!-- until here by test/scripts/${script} -->`;
+  const begin = `<!-- written by .build/generators/${script} -->\n\n`;
+  const end = `\n<!-- until here by .build/generators/${script} -->`;
   for (const name of readdirSync(DOCS, { recursive: true, encoding: 'utf8' }).filter((one) => one.endsWith('.md'))) {
     const file = new URL(name, DOCS);
     const page = readFileSync(file, 'utf8');

@@ -1,7 +1,7 @@
 /**
  * The support status of each field of a Pod and of a Service, with one row for each field of their constituent types.
  * The kubelet rejects Pods according to this table (src/kubelet/spec/refused-fields.ts), a section of
- * docs/reference/fields.md is generated from it (`npx node test/scripts/fields.ts`), and test/api/effects.test.ts fails
+ * docs/reference/fields.md is generated from it (`npx node .build/generators/fields.ts`), and test/api/effects.test.ts fails
  * if a field of the type schemas has no row. Other kinds get their own file next to pod.ts, and a line in `FIELD_SUPPORT_TABLES`.
  */
 import {

@@ -1,4 +1,4 @@
-/** `kontiki lab schema`: prints the JSON schema of experiments, which test/scripts/experiment-schema.ts generates. */
+/** `kontiki lab schema`: prints the JSON schema of experiments, which .build/generators/experiment-schema.ts generates. */
 import { readFile } from 'node:fs/promises';
 import { readFlags } from '../usage.ts';
 

@@ -1,6 +1,6 @@
 /*
  * The first program of a container that is a Pod by itself: it waits until the Pod's network is connected, and becomes
- * the container's own program. start-gate.ts holds it compiled; test/scripts/machine-code.ts rebuilds it.
+ * the container's own program. start-gate.ts holds it compiled; .build/generators/machine-code.ts rebuilds it.
  *
  * No program, no library and no writable memory but the stack is its own.
  */

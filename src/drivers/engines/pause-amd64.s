@@ -1,4 +1,4 @@
-# The sandbox program for x86-64. pause-image.ts holds it assembled; test/scripts/machine-code.ts rebuilds it.
+# The sandbox program for x86-64. pause-image.ts holds it assembled; .build/generators/machine-code.ts rebuilds it.
         push $0x14002           # the set of INT, TERM and CHLD
         mov %rsp, %rsi
         xor %edi, %edi          # SIG_BLOCK

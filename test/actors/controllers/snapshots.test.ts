@@ -32,7 +32,7 @@ import {
 } from '#src/api/snapshots.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { explainWhyWaiting } from '#src/health/why/why.ts';
-import { definitions, FILE, fileText } from '#test/scripts/snapshots/definitions.ts';
+import { definitions, FILE, fileText } from '../../../.build/generators/snapshots/definitions.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { TestDriver } from '#test/support/csi-driver.ts';
 
@@ -138,7 +138,7 @@ async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: strin
   };
 }
 
-test('the snapshot CRD manifest matches its generator; if not, run test/scripts/snapshots/definitions.ts', (t) => {
+test('the snapshot CRD manifest matches its generator; if not, run .build/generators/snapshots/definitions.ts', (t) => {
   t.is(readFileSync(FILE, 'utf8'), fileText());
 });
 

@@ -84,9 +84,5 @@ test('docs/reference/conformance.md matches the table of what these tests check'
           .trim(),
       )
       .filter((line) => line !== '');
-  t.deepEqual(
-    cells(partOf('conformance.ts')),
-    cells(render()),
-    'run: node test/scripts/conformance.ts && npx oxfmt docs/reference/conformance.md',
-  );
+  t.deepEqual(cells(partOf('conformance.ts')), cells(render()), 'run: npm run generate');
 });

@@ -14,7 +14,12 @@ test('each feature gate that is on by default has exactly one row', (t) => {
   const { version, gates } = readRecordedFeatureGates();
   const isRecorded = version === KUBERNETES_VERSION;
   if (isRecorded) t.deepEqual(UNRECORDED_GATES.names, []);
-  else t.is(UNRECORDED_GATES.version, KUBERNETES_VERSION, 'test/scripts/kubernetes-types.ts --write records the gates');
+  else
+    t.is(
+      UNRECORDED_GATES.version,
+      KUBERNETES_VERSION,
+      '.build/generators/kubernetes-types.ts --write records the gates',
+    );
   t.is(limits.includes(`only up to ${version}`), !isRecorded, 'the limits say so if the recording is older');
   const inapplicable = Object.values(INAPPLICABLE_GATES).flatMap((names) => names.trim().split(/\s+/));
   const rows = [...Object.keys(WORKING_GATES), ...REFUSED_GATES, ...ABSENT_GATES, ...inapplicable];

@@ -22,7 +22,7 @@ import { createSimCrypto } from '#src/sim/crypto.ts';
 import { createSimLog } from '#src/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
-import { definitions } from '#test/scripts/federation/definitions.ts';
+import { definitions } from '../../../.build/generators/federation/definitions.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 import { memoryReplica, type MemoryReplica } from '#test/support/memory-replica.ts';

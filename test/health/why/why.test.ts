@@ -21,8 +21,8 @@ import { FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { formatWhyCommandOutput } from '#src/health/why/print.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { explainWhyWaiting, type ActorReport, type SchedulingExplanation } from '#src/health/why/why.ts';
-import { definitions as federationKinds } from '#test/scripts/federation/definitions.ts';
-import { definitions } from '#test/scripts/gateway-api/definitions.ts';
+import { definitions as federationKinds } from '../../../.build/generators/federation/definitions.ts';
+import { definitions } from '../../../.build/generators/gateway-api/definitions.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 /** Builds the smallest text that has the form of a PEM block. */

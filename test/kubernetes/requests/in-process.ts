@@ -8,7 +8,7 @@ import { requestOf, type Played } from './play.ts';
 import { resultsOf, type Result } from './results.ts';
 import { parsed } from './server.ts';
 
-/** The fixture with one request for each distinct rejection, written by test/scripts/refusals.ts. */
+/** The fixture with one request for each distinct rejection, written by .build/generators/refusals.ts. */
 export const REFUSALS = new URL('../../fixtures/kubernetes-refusals.json.br', import.meta.url);
 
 /** A case as recorded by `compare.ts --record`. */

@@ -14,7 +14,7 @@ import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
 import { type ControllerSimulation, createSimControllerTarget } from '#src/lab/controllers/simulated/controllers.ts';
 import { fnv1aHashOfText } from '#src/sim/random.ts';
 import { STORIES } from '#test/kubernetes/stories/stories.ts';
-import { definitions as snapshotDefinitions } from '#test/scripts/snapshots/definitions.ts';
+import { definitions as snapshotDefinitions } from '../../../.build/generators/snapshots/definitions.ts';
 import { TestDriver } from '#test/support/csi-driver.ts';
 import { tokenKeys } from '#test/support/token-keys.ts';
 import { excuseFor } from './built-in-excuses.ts';

@@ -9,7 +9,7 @@ import { readManifests } from '#src/host/manifests.ts';
 import { publishAuthenticationConfigMap } from '#src/server/registry/auth/authentication-config.ts';
 import { applyDefaultManifests, defaultObjectExists } from '#src/server/registry/default-objects.ts';
 import { createMissingObjects, DEFAULT_NAMESPACES } from '#src/server/registry/first-objects.ts';
-import { definitions as ofGateways } from '#test/scripts/gateway-api/definitions.ts';
+import { definitions as ofGateways } from '../../../.build/generators/gateway-api/definitions.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 const ROLES = { group: 'rbac.authorization.k8s.io', version: 'v1', resource: 'clusterroles' };

@@ -8,8 +8,8 @@ import type { KubeObject } from '#src/api/object.ts';
 import { CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS } from '#src/api/resources.ts';
 import { applyDefaultManifests } from '#src/server/registry/default-objects.ts';
 import { REVISION_ANNOTATION } from '#src/server/registry/extensions/shipped-definitions.ts';
-import { definitions as ofGateways } from '#test/scripts/gateway-api/definitions.ts';
-import { definitions as ofSnapshots } from '#test/scripts/snapshots/definitions.ts';
+import { definitions as ofGateways } from '../../../.build/generators/gateway-api/definitions.ts';
+import { definitions as ofSnapshots } from '../../../.build/generators/snapshots/definitions.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 const NAME = 'httproutes.gateway.networking.k8s.io';

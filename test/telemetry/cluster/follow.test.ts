@@ -11,7 +11,7 @@ import { Fault } from '#src/base/fault.ts';
 import { followClusterForTelemetry } from '#src/telemetry/cluster/follow.ts';
 import type { TelemetryClusterView } from '#src/telemetry/cluster/watch.ts';
 import type { KubeStateObjectChange } from '#src/telemetry/kube-state/kube-state.ts';
-import { OBJECTS } from '#test/scripts/settings-kind.ts';
+import { OBJECTS } from '../../../.build/generators/settings-kind.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 const core = (resource: string) => ({ group: '', version: 'v1', resource });

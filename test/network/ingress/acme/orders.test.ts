@@ -8,7 +8,7 @@ import type { Ingress } from '#src/api/objects/networking.ts';
 import { CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { acmeRetryDelayMs } from '#src/network/ingress/acme/orders.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
-import { OBJECTS } from '#test/scripts/settings-kind.ts';
+import { OBJECTS } from '../../../../.build/generators/settings-kind.ts';
 import { CONFIG_MAPS, INGRESSES, ingressLab, LIFE_MS, SECRETS } from '#test/support/ingress-lab.ts';
 
 const directory = 'https://ca.example/directory';

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
-import { definitions, FILE, fileText } from '#test/scripts/gateway-api/definitions.ts';
+import { definitions, FILE, fileText } from '../../../../.build/generators/gateway-api/definitions.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 const GROUP = 'gateway.networking.k8s.io';
@@ -40,7 +40,7 @@ async function refusalOf(kind: string, spec: object): Promise<string> {
   }
 }
 
-test('the Gateway API manifest matches its generator (if not, run test/scripts/gateway-api/definitions.ts)', (t) => {
+test('the Gateway API manifest matches its generator (if not, run .build/generators/gateway-api/definitions.ts)', (t) => {
   t.is(readFileSync(FILE, 'utf8'), fileText());
 });
 

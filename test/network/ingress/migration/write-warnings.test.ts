@@ -4,7 +4,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { withTutorialClasses } from '#src/network/ingress/classes.ts';
 import { routingWriteWarnings } from '#src/network/ingress/migration/write-warnings.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
-import { definitions } from '#test/scripts/gateway-api/definitions.ts';
+import { definitions } from '../../../../.build/generators/gateway-api/definitions.ts';
 import { ingressAt, ingressClass } from '#test/support/ingress-objects.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Regenerates src/api/objects/ from the table of type schemas: `npx node test/scripts/objects.ts`.
+ * Regenerates src/api/objects/ from the table of type schemas: `npm run generate`.
  * To serve a new kind, add it to FILES. test/api/documents.test.ts fails while the generated files are out of date.
  */
 import { writeFileSync } from 'node:fs';
@@ -194,7 +194,7 @@ export function objectsSources(): Map<string, string> {
     const header = `/**
  * TypeScript shapes of the served kinds and what they are made of.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
- * Made by test/scripts/objects.ts from the table of type facts.
+ * Made by .build/generators/objects.ts from the table of type facts.
  */
 `;
     const imports = importsOf(file, types, homes).map((statement) => `${statement}\n`);

@@ -1,6 +1,6 @@
 /**
  * Writes cluster-config/federation.jsonl: the kinds that a cluster gets when it joins a federation. Run it after a change of the
- * tables beside it: `node test/scripts/federation/definitions.ts`.
+ * tables beside it: `npm run generate`.
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

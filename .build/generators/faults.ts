@@ -1,4 +1,4 @@
-/** Writes the table of faults into the manual and the package's types: `npx node test/scripts/faults.ts`, and then format. */
+/** Writes the table of faults into the manual and the package's types: `npm run generate`. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { FAULT_PAGES } from '#test/support/fault-pages.ts';
 

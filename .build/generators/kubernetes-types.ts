@@ -1,7 +1,7 @@
 /**
  * Lists the kinds and fields that we lack for a version of Kubernetes, by its Go types. Needs Go and its module proxy.
  *
- *   node test/scripts/kubernetes-types.ts [1.39] [--write]
+ *   node .build/generators/kubernetes-types.ts [1.39] [--write]
  *
  * `--write` adds them to the type tables, and records the Go types and the feature gates for the tests. Exits with 1 if anything is listed.
  * docs/developers/following-kubernetes.md has the other steps.

@@ -1,5 +1,5 @@
 /**
- * Rebuilds the machine code that the project stores as base64: `npx node test/scripts/machine-code.ts` prints each piece.
+ * Rebuilds the machine code that the project stores as base64: `npx node .build/generators/machine-code.ts` prints each piece.
  * Compilers differ in their output, so Debian 12's are used: `.ci/compilers DIR` unpacks them, and KONTIKI_COMPILERS names that DIR.
  */
 import { execFileSync } from 'node:child_process';
@@ -57,7 +57,7 @@ export const MACHINE_CODE_FILES = Object.keys(RECIPES) as (keyof typeof RECIPES)
 
 /** Returns the base64 text that the file should contain. */
 export function rebuildMachineCode(file: keyof typeof RECIPES): string {
-  if (COMPILERS === undefined) throw new Error('KONTIKI_COMPILERS is not set; see test/scripts/machine-code.ts');
+  if (COMPILERS === undefined) throw new Error('KONTIKI_COMPILERS is not set; see .build/generators/machine-code.ts');
   const recipe: Recipe = RECIPES[file];
   const cwd = mkdtempSync(join(tmpdir(), 'kontiki-machine-code-'));
   const env = { PATH: join(COMPILERS, 'usr/bin'), LD_LIBRARY_PATH: join(COMPILERS, 'usr/lib/x86_64-linux-gnu') };

@@ -1,6 +1,5 @@
 /**
- * Regenerates the section "Fields" of docs/reference/fields.md from the tables of src/api/effects/: `npx node
- * test/scripts/fields.ts`.
+ * Regenerates the section "Fields" of docs/reference/fields.md from the tables of src/api/effects/: `npm run generate`.
  */
 import { renderFieldSupportDocs } from '#test/support/fields-page.ts';
 import { writePart } from '#test/support/page-part.ts';

@@ -1,7 +1,7 @@
 /**
  * Writes the fixture with which `test:all` checks each validation rule without a real server. It has one request for
  * each distinct rejection in a recording of `test/kubernetes/requests/compare.ts --record FOLDER`. Run `node
- * test/scripts/refusals.ts FOLDER`.
+ * .build/generators/refusals.ts FOLDER`.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

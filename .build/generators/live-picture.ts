@@ -1,5 +1,5 @@
 /**
- * Takes the README's picture, docs/live-view.png: `node test/scripts/live-picture.ts`. It is the playground at a fixed moment of a
+ * Takes the README's picture, docs/live-view.png: `node .build/generators/live-picture.ts`. It is the playground at a fixed moment of a
  * partition. Needs Chromium.
  */
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,4 @@
-/** Regenerates docs/reference/commands.md from the help texts and the transcripts: `npx node test/scripts/commands.ts`. */
+/** Regenerates docs/reference/commands.md from the help texts and the transcripts: `npm run generate`. */
 import { writeFileSync } from 'node:fs';
 import { commandsPage } from '#test/support/commands-page.ts';
 

@@ -1,6 +1,6 @@
 /**
  * Regenerates the screenshots of docs/dashboard.md from a temporary cluster: `node
- * test/scripts/screenshots.ts`. Needs Chromium.
+ * .build/generators/screenshots.ts`. Needs Chromium.
  */
 import { fileURLToPath } from 'node:url';
 import { dashboardLab, goTo, openDashboard } from '#test/support/dashboard.ts';

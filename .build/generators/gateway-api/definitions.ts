@@ -1,6 +1,6 @@
 /**
  * Writes cluster-config/manifests/gateway-api.jsonl: the definitions of Gateway API, standard channel, that every cluster starts
- * with. Run it after a change of the tables beside it: `node test/scripts/gateway-api/definitions.ts`.
+ * with. Run it after a change of the tables beside it: `npm run generate`.
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

@@ -1,6 +1,6 @@
 /**
  * Regenerates the section "Conformance" of docs/reference/conformance.md from test/compat/conformance/table.ts:
- * `npx node test/scripts/conformance.ts && npx oxfmt docs/reference/conformance.md`.
+ * `npm run generate`.
  */
 import { render } from '#test/compat/conformance/table.ts';
 import { writePart } from '#test/support/page-part.ts';

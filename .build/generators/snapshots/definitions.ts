@@ -1,6 +1,6 @@
 /**
  * Writes cluster-config/manifests/volume-snapshots.jsonl: the definitions of volume snapshots that every cluster starts with. Run
- * it after a change of the tables here: `node test/scripts/snapshots/definitions.ts`.
+ * it after a change of the tables here: `npm run generate`.
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,4 @@
-/** Writes the JSON schema that `kontiki lab schema` prints: `npx node test/scripts/experiment-schema.ts`. */
+/** Writes the JSON schema that `kontiki lab schema` prints: `npm run generate`. */
 import { writeFileSync } from 'node:fs';
 import { EXPERIMENT_SCHEMA_FILE } from '#src/cli/lab/schema.ts';
 import { generateExperimentSchema } from '#test/support/experiment-schema.ts';

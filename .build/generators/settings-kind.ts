@@ -1,6 +1,6 @@
 /**
  * Writes cluster-config/manifests/settings.jsonl: the CRD for the cluster-wide settings, and its only object. Run it
- * after a change to the tables here: `node test/scripts/settings-kind.ts`. The schema has names, types and the
+ * after a change to the tables here: `npm run generate`. The schema has names, types and the
  * descriptions for `kubectl explain`. Values are validated by CLUSTER_SETTINGS_VALIDATORS (src/node/shared-parts.ts), which have
  * more context and give better messages.
  */

@@ -1,4 +1,4 @@
-/** Writes the differences from Kubernetes into docs/reference/differences.md and the README: `npx node test/scripts/differences.ts`. */
+/** Writes the differences from Kubernetes into docs/reference/differences.md and the README: `npm run generate`. */
 import { writeFileSync } from 'node:fs';
 import { pagesWithDifferences } from '#test/support/differences-list.ts';
 
