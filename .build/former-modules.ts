@@ -162,6 +162,8 @@ const MOVES_SINCE_0_9: readonly (readonly [present: RegExp, former: string])[] =
   [/^(src\/cli\/commands\/)\w+\//, '$1'],
   [/^(src\/server\/registry\/)(auth|extensions|reads|services|writes)\//, '$1'],
   [/^(src\/volumes\/process\/)(checksums|copies|devices|links|mounts|snapshots)\//, '$1'],
+  [/^src\/base\/errors\./, 'src/base/fault.'],
+  [/^src\/base\/http-errors\./, 'src/base/http-faults.'],
 ];
 
 function pathInRelease09(path: string): string {

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf } from '../src/base/fault.ts';
+import { errorMessageOf } from '../src/base/errors.ts';
 import { KONTIKI_VERSION } from '../src/node/version.ts';
 import type { KeptRun } from '../test/bench/kept-runs.ts';
 import type { Suite } from '../test/scripts/parts.ts';

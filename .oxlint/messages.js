@@ -14,7 +14,7 @@ const FOREIGN_TEXTS = {
   'src/backups/places/s3-target.ts': 'S3 servers',
   'src/search/model-checker/reconciler/limits.ts': "the libraries of a user's reconciler",
   'src/base/re2.ts': 'RE2',
-  'src/base/http-faults.ts': 'Node',
+  'src/base/http-errors.ts': 'Node',
   'src/cli/usage.ts': 'Node',
   'src/server/apiserver/yaml-body.ts': 'Node',
   'src/cluster/join-errors.ts': 'OpenSSL',

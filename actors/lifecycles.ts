@@ -5,7 +5,7 @@
  * Read next: machine.ts (the arguments of guards, actions and delays), docs/own-protocol.md.
  */
 import type { AnyStateMachine } from 'xstate';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { deploymentMachine } from './deployment/life.ts';
 import { jobMachine } from './job/life.ts';
@@ -72,7 +72,7 @@ export interface LifecycleModuleHost {
 /**
  * Builds the machines for `ControllersSetup.machines` from a module's export, which has the form `{ ReplicaSet: {
  * guards, actions, delays }, … }`.
- * Faults: LAB_LIFECYCLE.
+ * @throws LAB_LIFECYCLE.
  */
 export function loadStateMachineOverrides(
   exported: unknown,
@@ -154,5 +154,5 @@ function textOf(value: unknown): string {
 }
 
 function refuse(why: string): never {
-  throw new Fault('LAB_LIFECYCLE', why, 'never');
+  throw new KontikiError('LAB_LIFECYCLE', why, 'never');
 }

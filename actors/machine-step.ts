@@ -16,7 +16,7 @@ import {
   type InspectionEvent,
   type Snapshot,
 } from 'xstate';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { LifecycleEvent, WriteStatusIntent } from './machine.ts';
 import type { ActorIntent, ActorObservation, ReconcilePlan } from './plan.ts';
 

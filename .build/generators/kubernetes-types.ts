@@ -7,7 +7,7 @@
  * docs/developers/following-kubernetes.md has the other steps.
  */
 import { parseArgs } from 'node:util';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import { askFeatureGates, recordFeatureGates } from '#test/compat/feature-gates/ask.ts';
 import { askGoTypes } from '#test/compat/go-types/ask.ts';

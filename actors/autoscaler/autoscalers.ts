@@ -24,7 +24,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { AUTOSCALERS, type ResourceRef } from '#src/api/resources.ts';
 import { parseLabelSelector } from '#src/api/selectors.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import { createMetricReader } from './metric-readings.ts';
 

@@ -8,7 +8,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { MetricIdentifier, MetricSpec } from '#src/api/objects/autoscaling-v2.ts';
 import { parseQuantity, quantityMilliValue } from '#src/api/quantity.ts';
 import { formatLabelSelector } from '#src/api/selectors.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { MetricReading } from './metrics.ts';
 import type { PodMetricReading } from './replicas.ts';
 

@@ -58,7 +58,7 @@ const inAll = (count: number, everywhere: number): number =>
 
 const isWithin = (ratio: number, { up, down }: ScalingTolerance): boolean => 1 - down <= ratio && ratio <= 1 + up;
 
-/** Computes the replica count for a target utilization, in percent of the requests. Faults: `MetricUnavailableError`. */
+/** Computes the replica count for a target utilization, in percent of the requests. @throws `MetricUnavailableError`. */
 export function replicasForUtilization(
   asked: ReplicaCalculatorInput & { resource: string; container?: string },
   target: number,
@@ -79,7 +79,7 @@ export function replicasForUtilization(
   return propose(asked, groups, { measure, missing: full });
 }
 
-/** Computes the replica count for a target average value per Pod. Faults: `MetricUnavailableError`. */
+/** Computes the replica count for a target average value per Pod. @throws `MetricUnavailableError`. */
 export function replicasForPodAverage(asked: ReplicaCalculatorInput, target: number): ReplicaProposal {
   const measure = (values: ReadonlyMap<string, number>): Measured => {
     const average = Math.floor(sum([...values.values()]) / values.size);
@@ -89,8 +89,8 @@ export function replicasForPodAverage(asked: ReplicaCalculatorInput, target: num
 }
 
 /**
- * Computes the replica count for a metric with one value for all Pods, which falls as Pods are added. Faults:
- * `MetricUnavailableError`.
+ * Computes the replica count for a metric with one value for all Pods, which falls as Pods are added.
+ * @throws `MetricUnavailableError`.
  */
 export function replicasForTotalValue(
   { pods, replicas, everywhere, tolerance }: Omit<ReplicaCalculatorInput, 'readings'>,

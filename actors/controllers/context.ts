@@ -14,7 +14,8 @@ import type { LocalBalancerMode } from '#actors/service/local-balancers.ts';
 
 /**
  * Signs a certificate request if the signer's rules allow it; returns undefined for an unknown signer. Input and output
- * are PEM. Faults: CERTIFICATE_INVALID.
+ * are PEM.
+ * @throws CERTIFICATE_INVALID.
  */
 export type SignCertificateRequest = (of: {
   signerName: string;

@@ -6,7 +6,7 @@
 import { isApiError, type StatusReason } from '#src/api/api-error.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isWriteFencedError } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
 import { createWorkQueue } from './work-queue.ts';

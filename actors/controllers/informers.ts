@@ -14,7 +14,7 @@ import type { Deployment, ReplicaSet, ReplicationController } from '#src/api/obj
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { SERVICE_ACCOUNT_NAME_ANNOTATION, SERVICE_ACCOUNT_TOKEN_TYPE } from '#src/api/well-known.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { type CacheSetup, createServerCache, type MetadataOnlyObject, type ServerCache } from '#src/client/cache.ts';
 import {
   indexByController,

@@ -5,7 +5,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { NODES } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { Write } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';

@@ -3,7 +3,7 @@ import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal, observedGenerationOf } from '#src/api/pod-state.ts';
 import { PODS } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Write } from '#src/client/client.ts';
 import type { IntentContext } from './intent-context.ts';
 

@@ -15,7 +15,7 @@ import { type MachineStep, MachineStepper } from '#actors/machine-step.ts';
 import { type LifecycleEvent, planExecutorMachine } from '#actors/machine.ts';
 import type { ActorIntent, ActorObservation, ReconcilePlan } from '#actors/plan.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ActorMemory } from './actor-memory.ts';
 
 /** The time until the next reconcile if a write produces no watch event. */

@@ -12,7 +12,7 @@ import {
   groupQualifiedResourceName,
   STORAGE_VERSION_MIGRATIONS,
 } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Client, Write } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createKeyedLoop } from './control-loop.ts';

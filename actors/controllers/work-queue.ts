@@ -7,7 +7,7 @@ import { backoffMs } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { eventLoopBudgetFor } from './turn-budget.ts';

@@ -9,7 +9,7 @@ import { BY_CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
 import { CRON_JOBS, JOBS } from '#src/api/resources.ts';
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import { type CronSchedule, parseCron } from '#src/api/cron.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import type { PlannedEvent, ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
 import type { LifecycleStateTable } from '../life.ts';

@@ -9,7 +9,7 @@ import { controllerOf, controllerReference } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { DEPLOYMENTS, REPLICA_SETS } from '#src/api/resources.ts';
 import { DEPLOYMENT_REVISION_ANNOTATION } from '#src/api/well-known.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Write } from '#src/client/client.ts';
 import { type DeploymentInput, observeDeployment } from './facts.ts';
 import { type DeploymentIntent, deploymentMachine } from './life.ts';

@@ -7,7 +7,7 @@ import type { ApiServiceObject } from '#actors/controllers/api-services.ts';
 import type { CallAggregatedApi, ControllerContext } from '#actors/controllers/context.ts';
 import { findCondition } from '#src/api/object.ts';
 import { groupQualifiedResourceName } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { NamespaceSweep } from './namespace-content.ts';
 
 /**

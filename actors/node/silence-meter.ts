@@ -9,7 +9,7 @@ import type { Informers } from '#actors/controllers/informers.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { shortNodeGraceMs } from '#src/api/node-grace.ts';
 import { NODES } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

@@ -15,7 +15,7 @@ import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
 import { VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { isSharedAmongNodes, REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { describeUnsyncedLoss } from '#src/base/unsynced-writes.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { formatFenceNote, VOLUME_FENCED_REASON } from '#src/base/fence-note.ts';
 import { earlyMoveViewOf } from './early-move-view.ts';
 import { claimedVolumesOf, findTiedData } from '#actors/early-moves/early-moves.ts';
@@ -46,7 +46,7 @@ export const hasOnlyFenceableClaims = (context: ControllerContext, pod: Pod): bo
 /**
  * Takes the Pod's volumes from its node. Resolves when an in-sync copy of each refuses that node, whose writes are
  * acknowledged only if all in-sync copies accept them, and when the Pod's lease has expired.
- * Faults: CONTROLLER_CSI, and those of the driver.
+ * @throws CONTROLLER_CSI, and those of the driver.
  */
 export async function fencePodVolumes(context: ControllerContext, pod: Pod): Promise<void> {
   const { informers } = context;
@@ -57,7 +57,7 @@ export async function fencePodVolumes(context: ControllerContext, pod: Pod): Pro
     const driver = REPLICATED_VOLUME_DRIVER;
     const holder = context.wholeCopies?.(volume)?.find(isReady);
     if (holder === undefined)
-      throw new Fault(
+      throw new KontikiError(
         'CONTROLLER_CSI',
         `cannot fence the volume ${volume.metadata.name} from ${nodeId}: no ready node has an in-sync copy`,
         'later',

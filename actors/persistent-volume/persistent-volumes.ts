@@ -18,7 +18,7 @@ import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { localPathOf } from '#src/api/local-path.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Client } from '#src/client/client.ts';
 import { PERSISTENT_VOLUME_STATES } from './life.ts';
 import {

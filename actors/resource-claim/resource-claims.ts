@@ -20,7 +20,7 @@ import type { ReconcilePlan } from '../plan.ts';
 import type { LifecycleStateTable } from '../life.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { GENERATED_NAME_BASE_LENGTH_MAX, generateObjectName } from '#src/api/names.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { sha256 } from '#src/base/sha256.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { createKeyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
@@ -157,7 +157,7 @@ export function createClaimTemplateController(context: ControllerContext): Contr
         },
       );
       // The Pod is requeued when the template is created.
-      throw new Fault('CONTROLLER_TEMPLATE', message, 'later');
+      throw new KontikiError('CONTROLLER_TEMPLATE', message, 'later');
     }
     const object = claimFor(pod, name, template);
     try {

@@ -10,7 +10,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { batchSizeOf, type Write, type Client } from '#src/client/client.ts';
 import { createEventRecorder, type EventInput, type EventRecorder } from '#src/client/event-recorder.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { PodInfo } from './pod-info.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
 import { writeUntilOutcomeKnown, type LeaderWriteContext } from './write-retries.ts';

@@ -3,7 +3,7 @@
  * that the next batches are large. It does not wait for batches with an unknown outcome ("in doubt"), which may take
  * minutes to resolve.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 

@@ -3,7 +3,7 @@
  * built-in plugins if there is none, if it fails, or if its decision cannot be carried out. The shadow policy, which
  * runs only for comparison, receives the same Pods.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { UserPolicyRunner } from '#src/base/ports/policies.ts';

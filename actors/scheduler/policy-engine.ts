@@ -15,7 +15,7 @@ import type {
   StorageClass,
   VolumeAttachment,
 } from '#src/api/objects/storage.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { UserPolicyEvaluator } from '#src/base/ports/policies.ts';
 import { schedulePodGroup, type SchedulingDecision } from './decide.ts';
 import { DeviceTracker, type SchedulerDeviceLists } from './devices/devices.ts';

@@ -4,7 +4,7 @@
  */
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { Backoff } from '#src/base/backoff.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RunningUserPolicy, UserPolicyRunner } from '#src/base/ports/policies.ts';

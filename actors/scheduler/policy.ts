@@ -4,7 +4,7 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { formatUserValue } from '#src/base/shape.ts';
 import type { SchedulerPlugin, SchedulerProfile } from './framework.ts';
 import type { PodInfo } from './pod-info.ts';
@@ -69,16 +69,16 @@ export interface SchedulingPolicy {
 const MEMBERS = ['name', 'schedulerName', 'filters', 'scores', 'without', 'choose'];
 const WEIGHT_MAX = 100;
 
-function wrong(where: string, value: unknown, want: string): Fault {
+function wrong(where: string, value: unknown, want: string): KontikiError {
   // Suppress the rejection of this unused promise.
   if (value instanceof Promise) value.catch(() => undefined);
   const actual = value === undefined ? 'missing' : formatUserValue(value);
-  return new Fault('POLICY_INVALID', `the policy's '${where}' is ${actual}; it must be ${want}`, 'never');
+  return new KontikiError('POLICY_INVALID', `the policy's '${where}' is ${actual}; it must be ${want}`, 'never');
 }
 
 /**
  * Validates a policy module's export and builds a profile from it.
- * @throws Fault POLICY_INVALID, naming the member, its value and the expected value.
+ * @throws KontikiError POLICY_INVALID, naming the member, its value and the expected value.
  */
 export function compilePolicy(exported: unknown): SchedulerProfile {
   if (typeof exported !== 'object' || exported === null) throw wrong('default export', exported, 'an object');
@@ -141,15 +141,15 @@ function memberOf(value: unknown, where: string, method: string): Record<string,
 }
 
 /**
- * Wraps the exception of a rule in a Fault with the rule's name and source location. The Pod is left out, because
+ * Wraps the exception of a rule in a KontikiError with the rule's name and source location. The Pod is left out, because
  * thousands may get the same error.
  */
-function thrown(where: string, name: string, error: unknown): Fault {
+function thrown(where: string, name: string, error: unknown): KontikiError {
   // The URL of a reloaded module has a query string, which is dropped.
   const place =
     error instanceof Error ? /([^\s(/\\]+\.[cm]?[jt]s)(?:\?\S*?)?(:\d+:\d+)/.exec(error.stack ?? '') : undefined;
   const at = place ? ` at ${place[1]}${place[2]}` : '';
-  return new Fault(
+  return new KontikiError(
     'POLICY_FAILED',
     `the policy's '${where}' (${name}) threw${at}: ${errorMessageOf(error)}`,
     'never',

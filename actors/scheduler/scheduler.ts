@@ -14,7 +14,7 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { UserPolicyRunner } from '#src/base/ports/policies.ts';
 import { createServerCache, type ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import { createPodBinder } from './binder.ts';
 import {

@@ -4,7 +4,7 @@
  */
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 
 /** The retry interval while the outcome of a write is unknown. */
 export const UNKNOWN_OUTCOME_RETRY_MS = 1_000;
@@ -35,7 +35,7 @@ export async function writeUntilOutcomeKnown<T>(
     try {
       return await write(isInDoubt);
     } catch (error) {
-      const isUnknown = isInDoubt || (isFault(error) && error.retry !== 'never');
+      const isUnknown = isInDoubt || (isKontikiError(error) && error.retry !== 'never');
       if (!isUnknown || !isCurrent() || clock.monotonicMs() >= untilMs) throw error;
       if (!isInDoubt) {
         onDoubt(error);

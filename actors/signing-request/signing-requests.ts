@@ -5,7 +5,7 @@
 import type { IntentContext } from '#actors/controllers/intent-context.ts';
 import { formatTime, findCondition, isConditionTrue } from '#src/api/object.ts';
 import type { CertificateSigningRequest, SubjectAccessReview } from '#src/api/objects/access.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { SIGNING_REQUESTS } from '#src/api/resources.ts';
@@ -46,7 +46,8 @@ function controllerOf(context: ControllerContext): Controller {
         const { signerName, usages = [], request } = object.spec;
         const requestPem = new TextDecoder().decode(Uint8Array.fromBase64(request));
         const pem = await context.signRequest?.({ signerName, requestPem, usages, validityMs });
-        if (pem === undefined) throw new Fault('SIGNER_MISSING', 'this node has no keys to sign with', 'elsewhere');
+        if (pem === undefined)
+          throw new KontikiError('SIGNER_MISSING', 'this node has no keys to sign with', 'elsewhere');
         const certificate = new TextEncoder().encode(pem).toBase64();
         const signed = { ...object, status: { ...object.status, certificate } };
         await write([{ verb: 'update', resource: SIGNING_REQUESTS, subresource: 'status', object: signed }]);
@@ -81,7 +82,7 @@ async function approve(
   const { status } = await client.create(REVIEWS, review);
   if (status?.allowed !== true) {
     const missing = `"${username}" may not create certificatesigningrequests/${subresource}, so somebody has to approve it`;
-    throw new Fault('REQUEST_NOT_APPROVED', missing, 'later');
+    throw new KontikiError('REQUEST_NOT_APPROVED', missing, 'later');
   }
   const now = formatTime(clock.wallMs());
   const condition = { type: 'Approved', status: 'True', reason: 'AutoApproved', message: APPROVALS[subresource] };

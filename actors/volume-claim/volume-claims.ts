@@ -29,7 +29,7 @@ import { parseQuantity, compareQuantity } from '#src/api/quantity.ts';
 import { claimDataSourceOf, VOLUME_SNAPSHOTS } from '#src/api/snapshots.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { watchCsiDrivers, isResourceExhausted, chooseCsiDriverNode } from '#actors/controllers/csi/calls.ts';
 import { nodeTopologyRequirements, provisionCsiVolume } from '#actors/controllers/csi/create-volume.ts';
 import { expandCsiVolume } from '#actors/controllers/csi/expand-volume.ts';

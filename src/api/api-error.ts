@@ -2,7 +2,7 @@
  * An error of the Kubernetes API, with all fields of a Status but independent of HTTP. `apiserver` writes it as a
  * Status object; clients in this process match `reason` and `code`.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 export type StatusReason =
   /** The empty reason, which Kubernetes uses for an error that no handler expected. Its HTTP code is 500. */
@@ -45,7 +45,7 @@ export interface StatusDetails {
   retryAfterSeconds?: number;
 }
 
-export class ApiError extends Fault {
+export class ApiError extends KontikiError {
   readonly status: number;
   readonly reason: StatusReason;
   readonly details: StatusDetails | undefined;

@@ -4,7 +4,7 @@
  * Source: Kubernetes 1.36 pkg/apis/autoscaling/v1/conversion.go.
  */
 import { isRecord } from '#src/base/is-record.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { ApiError } from './api-error.ts';
 import { decodeObject } from './decode.ts';
@@ -121,7 +121,7 @@ function readAnnotation(text: string | undefined): unknown {
   try {
     return parseStrictJson(text).value;
   } catch (error) {
-    if (isFault(error)) return undefined;
+    if (isKontikiError(error)) return undefined;
     throw error;
   }
 }

@@ -2,7 +2,7 @@
  * Parses CronJob schedules: five fields, descriptors such as `@hourly`, and `@every 1h30m`. It accepts the same syntax
  * as Kubernetes, and rejects the rest with the same messages (robfig/cron v3, ParseStandard).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { sumDurationMs } from '#src/base/durations.ts';
 
 export type CronSchedule =
@@ -47,10 +47,10 @@ const DESCRIPTORS: Record<string, string> = {
 const SCHEDULE_LENGTH_MAX = 1024;
 
 function refuse(message: string): never {
-  throw new Fault('CRON_SYNTAX', message, 'never');
+  throw new KontikiError('CRON_SYNTAX', message, 'never');
 }
 
-/** Parses a cron schedule. Throws Fault CRON_SYNTAX with the same message as Kubernetes. */
+/** Parses a cron schedule. Throws KontikiError CRON_SYNTAX with the same message as Kubernetes. */
 export function parseCron(text: string): CronSchedule {
   if (text === '') refuse('empty spec string');
   if (text.length > SCHEDULE_LENGTH_MAX) refuse(`a schedule of ${text.length} characters is too long`);

@@ -7,7 +7,7 @@ import { decodeObject } from './decode.ts';
 import { requireTypeSchema, type FieldSchema, type TypeSchema } from './facts/facts.ts';
 import { typeNameOf } from './kinds.ts';
 import { timeFromUnix, InvalidScalarError } from './scalars.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { ProtobufReader } from '#src/base/protobuf.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 
@@ -45,7 +45,7 @@ export function decodeProtobuf(bytes: Uint8Array, fallback?: ExpectedBodyType): 
     return decodeEnvelope(bytes, fallback);
   } catch (error) {
     if (error instanceof ApiError) throw error;
-    if (error instanceof InvalidScalarError || error instanceof Fault) {
+    if (error instanceof InvalidScalarError || error instanceof KontikiError) {
       throw new ApiError(400, 'BadRequest', `the protobuf body cannot be decoded: ${errorMessageOf(error)}`, {
         cause: error,
       });

@@ -1,5 +1,5 @@
 /** Kubernetes quantities: `100m`, `1.5Gi`, `1e3`. Exact, on bigint, in billionths. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 export type QuantityFormat = 'DecimalSI' | 'BinarySI' | 'DecimalExponent';
 
@@ -24,13 +24,13 @@ const DIGITS_MAX = 100;
 const DECIMAL_EXPONENTS: Record<string, number> = { n: -9, u: -6, m: -3, '': 0, k: 3, M: 6, G: 9, T: 12, P: 15, E: 18 };
 const BINARY_SHIFTS: Record<string, number> = { Ki: 10, Mi: 20, Gi: 30, Ti: 40, Pi: 50, Ei: 60 };
 
-/** Parses a quantity. Throws Fault QUANTITY_SYNTAX. */
+/** Parses a quantity. Throws KontikiError QUANTITY_SYNTAX. */
 export function parseQuantity(value: string | number): Quantity {
   const text = String(value);
   const match = QUANTITY.exec(text);
   if (match === null || text.length > DIGITS_MAX) {
     const shown = JSON.stringify(text.slice(0, DIGITS_MAX));
-    throw new Fault(
+    throw new KontikiError(
       'QUANTITY_SYNTAX',
       `the quantity ${shown} must match the regular expression '${QUANTITY_PATTERN}'`,
       'never',

@@ -2,7 +2,7 @@
  * metrics.k8s.io: the usage of nodes and Pods, from the report of a node. Values that were not measured are missing, never zero
  * (as in metrics-server).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import {
   findInvalidField,
   boundedListCheck,
@@ -51,10 +51,10 @@ const REPORT = {
   pods: boundedListCheck(objectShapeCheck(POD), PODS_MAX),
 };
 
-/** Validates a usage report received from a node. @throws Fault USAGE_REPORT. */
+/** Validates a usage report received from a node. @throws KontikiError USAGE_REPORT. */
 export function validateNodeUsageReport(value: unknown): NodeUsageReport {
   const wrong = findInvalidField(value, REPORT);
-  if (wrong !== undefined) throw new Fault('USAGE_REPORT', `a report of usage has no good ${wrong}`, 'never');
+  if (wrong !== undefined) throw new KontikiError('USAGE_REPORT', `a report of usage has no good ${wrong}`, 'never');
   return value as NodeUsageReport;
 }
 

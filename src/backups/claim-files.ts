@@ -4,7 +4,7 @@
  * (format/volumes.ts), in full each time. Only server nodes may call these methods.
  */
 import { LOCAL_PATH_DATA_DIRECTORY, LOCAL_PATH_HANDLE_PATTERN } from '#src/api/volume-binding.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { Archives, Volumes } from '#src/base/ports/volumes.ts';
 import {
@@ -33,7 +33,7 @@ export function serveClaimFileBackups(
 ): void {
   async function pathOf(id: unknown, mustExist: boolean): Promise<string> {
     if (typeof id !== 'string' || !LOCAL_PATH_HANDLE_PATTERN.test(id))
-      throw new Fault('BACKUP_FILES', `${JSON.stringify(id)} is not the name of a volume`, 'never');
+      throw new KontikiError('BACKUP_FILES', `${JSON.stringify(id)} is not the name of a volume`, 'never');
     return (await volumes.makeEmptyDir({ podUid: id, name: LOCAL_PATH_DATA_DIRECTORY, medium: '', mustExist }))
       .hostPath;
   }
@@ -98,7 +98,8 @@ export async function restoreClaimFiles(
   };
   await closing(stream, async () => {
     for await (const { offset, bytes } of readVolumeBackupContent(store, index, reading)) {
-      if (offset < at) throw new Fault('BACKUP_BROKEN', `the archive of ${index.volume} is out of order`, 'never');
+      if (offset < at)
+        throw new KontikiError('BACKUP_BROKEN', `the archive of ${index.volume} is out of order`, 'never');
       await skipTo(offset);
       for (let from = 0; from < bytes.length; from += CHUNK_BYTES)
         await stream.write(bytes.subarray(from, from + CHUNK_BYTES));

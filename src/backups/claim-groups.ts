@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { isSharedAmongNodes, REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { needsBackup } from './coverage.ts';
 
 /** A claim that Pods on several nodes use has its own writer, so it cannot be cut together with another. */
@@ -69,7 +69,7 @@ export function withGroupCheck<T extends GroupedContent>(
   const found = new Map<string, Promise<T | undefined>>();
   const findOnce: FindContent<T> = (id) => found.getOrInsertComputed(id, find);
   const asDamaged = (error: unknown): GroupedContent => {
-    if (!isFault(error, 'BACKUP_BROKEN')) throw error;
+    if (!isKontikiError(error, 'BACKUP_BROKEN')) throw error;
     return { damage: error.message };
   };
   return async (id) => {

@@ -3,7 +3,7 @@
  * other nodes fetch them.
  * Read next: format/images.ts (the format), src/kubelet/image-installer.ts.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ArchivedImageChooser } from '#src/base/ports/runtime.ts';
@@ -40,15 +40,15 @@ export interface BackupAtPlace {
 export interface BackupImageReader {
   /** The digests of the images that the backup has. */
   digests: ReadonlySet<string>;
-  /** Installs an image that is in the cluster's list. Faults: BACKUP_ABSENT, BACKUP_BROKEN, RUNTIME_*. */
+  /** Installs an image that is in the cluster's list. @throws BACKUP_ABSENT, BACKUP_BROKEN, RUNTIME_*. */
   install(image: LoadedImage): Promise<void>;
-  /** Loads an image of the backup for a namespace, as `kontiki image load` does. Faults: those of `install`. */
+  /** Loads an image of the backup for a namespace, as `kontiki image load` does. @throws those of `install`. */
   load(image: LoadedImage, namespace: string): Promise<void>;
 }
 
 export interface ImageBackupOptions {
   peers: Peers;
-  /** Passes the archive of a node's image to `take`. Faults: KUBELET_NO_IMAGE, WIRE_*. */
+  /** Passes the archive of a node's image to `take`. @throws KUBELET_NO_IMAGE, WIRE_*. */
   withArchive: <T>(
     from: { node: string; wanted: { image: string; digest: string } },
     take: (archive: AsyncIterable<Uint8Array>) => Promise<T>,
@@ -105,7 +105,7 @@ export class ImageBackups {
     const stored = await storedImagesOf(backup);
     const archiveOf = ({ digest }: LoadedImage): AsyncIterable<Uint8Array> => {
       const image = stored.get(digest);
-      if (image === undefined) throw new Fault('BACKUP_ABSENT', 'the backup does not have it', 'never');
+      if (image === undefined) throw new KontikiError('BACKUP_ABSENT', 'the backup does not have it', 'never');
       return readArchive(store, image, backup.clusterId === this.#options.clusterId);
     };
     return {
@@ -116,7 +116,7 @@ export class ImageBackups {
           namespace,
           async choose(found) {
             if (!found.some(({ digest }) => digest === image.digest))
-              throw new Fault('BACKUP_BROKEN', 'its archive in the backup has another image', 'never');
+              throw new KontikiError('BACKUP_BROKEN', 'its archive in the backup has another image', 'never');
             return await Promise.resolve([{ digest: image.digest, names: [image.name] }]);
           },
         });
@@ -134,7 +134,7 @@ export class ImageBackups {
     const { installer, peers } = this.#options;
     if (installer !== undefined) return installer;
     const why = `the runtime of ${peers.self} has no images; run the node with docker or containerd`;
-    throw new Fault('RUNTIME_UNSUPPORTED', why, 'never');
+    throw new KontikiError('RUNTIME_UNSUPPORTED', why, 'never');
   }
 
   /** Takes the archive from the first node that has the image. Servers come first, since they are trusted more. */
@@ -150,13 +150,13 @@ export class ImageBackups {
       try {
         return await this.#options.withArchive({ node, wanted }, take);
       } catch (error) {
-        if (!isFault(error, 'KUBELET_NO_IMAGE')) why = `from ${node}: ${errorMessageOf(error)}`;
+        if (!isKontikiError(error, 'KUBELET_NO_IMAGE')) why = `from ${node}: ${errorMessageOf(error)}`;
       }
-    throw new Fault('BACKUP_NO_IMAGE', why, 'later');
+    throw new KontikiError('BACKUP_NO_IMAGE', why, 'later');
   }
 }
 
-/** Yields the archive of an image. Faults: BACKUP_ABSENT, BACKUP_BROKEN. */
+/** Yields the archive of an image. @throws BACKUP_ABSENT, BACKUP_BROKEN. */
 async function* readArchive(
   store: ImageBackupStore,
   { chunks }: StoredImage,
@@ -190,7 +190,7 @@ export async function storedImagesOf({
     const whole = images.filter((image) => image.keyId === keyId && image.chunks.every((name) => there.has(name)));
     return new Map(whole.map((image) => [image.digest, image]));
   } catch (error) {
-    if (!isFault(error, 'BACKUP_BROKEN') && !isFault(error, 'BACKUP_ABSENT')) throw error;
+    if (!isKontikiError(error, 'BACKUP_BROKEN') && !isKontikiError(error, 'BACKUP_ABSENT')) throw error;
     return new Map();
   }
 }

@@ -3,7 +3,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Client } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { BackupCoverage } from './coverage.ts';
@@ -276,10 +276,10 @@ export class BackupStatusWriter {
     this.#isOpen = false;
   }
 
-  /** Returns the new status. Faults: CLUSTER_NO_LEADER, or Conflict, if this node is no longer the leader. */
+  /** Returns the new status. @throws CLUSTER_NO_LEADER, or Conflict, if this node is no longer the leader. */
   async amend(change: (known: BackupStatusRecord) => BackupStatusRecord): Promise<BackupStatusRecord> {
     const done = this.#lastChange.then(async () => {
-      if (!this.#isOpen) throw new Fault('CLUSTER_NO_LEADER', 'the leader has just changed; try again', 'later');
+      if (!this.#isOpen) throw new KontikiError('CLUSTER_NO_LEADER', 'the leader has just changed; try again', 'later');
       const known = this.#stored ?? (await readBackupStatusRecord(this.#client));
       const next = Object.fromEntries(Object.entries(change(known)).filter(([, value]) => value !== undefined));
       this.#stored = undefined;

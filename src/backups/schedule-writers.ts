@@ -4,7 +4,7 @@
  * Read next: places/identity.ts (what it means to have the place), prune/other-writers.ts (if the lost one still writes).
  */
 import { fanOut } from '#src/base/fan-out.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -46,12 +46,12 @@ interface LeaderLinks {
   isLeading: () => boolean;
 }
 
-/** Returns the member that runs a node; by default this one. Faults: BACKUP_NO_SERVER. */
+/** Returns the member that runs a node; by default this one. @throws BACKUP_NO_SERVER. */
 export function backupServerOf(membership: RaftMembership, node: string | undefined): string {
   const status = membership.status();
   const member = node === undefined ? status.self : findCurrentMember(status, node);
   if (member !== undefined) return member;
-  throw new Fault('BACKUP_NO_SERVER', `'node' is '${node}', which is not a server of this cluster`, 'never');
+  throw new KontikiError('BACKUP_NO_SERVER', `'node' is '${node}', which is not a server of this cluster`, 'never');
 }
 
 /** Returns the backup, and the node that has written it. */
@@ -74,7 +74,7 @@ export async function requestScheduledBackup(
   } catch (error) {
     const identity = standInPlaceIdentity(known, settings);
     const codes = STAND_IN_AFTER[settings.node === undefined ? 'leader' : 'named'];
-    if (identity === undefined || !codes.some((code) => isFault(error, code))) throw error;
+    if (identity === undefined || !codes.some((code) => isKontikiError(error, code))) throw error;
     const takenAtMs = Date.parse(known.writtenAt ?? '');
     const able = await findServersWithPlace(links, usual, { settings, credentials, identity, takenAtMs });
     // The last writer remembers the place, and may still have an upload running.
@@ -113,11 +113,11 @@ async function requestWhenLinked(
     try {
       return (await wire.request(member, BACKUP_WRITE_RPC, request, { timeoutMs: WRITE_MS })) as WrittenBackup;
     } catch (error) {
-      if (isFault(error, 'WIRE_NO_METHOD')) {
+      if (isKontikiError(error, 'WIRE_NO_METHOD')) {
         const message = `${member} runs an older release, or has no copy of the state: name another node`;
         throw new Error(message, { cause: error });
       }
-      if (!isFault(error, 'WIRE_UNREACHABLE') || seconds === LINK_WAIT_SECONDS) throw error;
+      if (!isKontikiError(error, 'WIRE_UNREACHABLE') || seconds === LINK_WAIT_SECONDS) throw error;
       await pause(clock, 1000);
       if (!isLeading()) throw error;
     }

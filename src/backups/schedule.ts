@@ -6,7 +6,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -121,7 +121,8 @@ export function createBackupSchedule(given: BackupScheduleOptions): BackupSchedu
     leader = undefined;
   };
   wire.onRequest(BACKUP_NOW_RPC, async (_from, payload) => {
-    if (leader === undefined) throw new Fault('CLUSTER_NO_LEADER', 'the leader has just changed; try again', 'later');
+    if (leader === undefined)
+      throw new KontikiError('CLUSTER_NO_LEADER', 'the leader has just changed; try again', 'later');
     await leader.recordRequest(payload as BackupNowRequest);
     loop.soon();
     return { isRecorded: true };

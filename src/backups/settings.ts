@@ -1,7 +1,7 @@
 /** The settings of scheduled backups (docs/backups.md). Without them, backups are made only manually. Pure. */
 import { isTimeZone, nextCronTime } from '#src/api/cron-times.ts';
 import { parseCron } from '#src/api/cron.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import {
   boundedListCheck,

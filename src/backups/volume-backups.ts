@@ -4,7 +4,7 @@
  * from other nodes.
  * Read next: write/volume-upload.ts (one volume), restore/volume-reader.ts (restores), format/volumes.ts (the format), src/volumes/records/volume-content.ts (snapshots).
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
@@ -195,7 +195,7 @@ export class VolumeBackupService {
         const resumable = await findResumable(view.id, sent);
         for (const { id } of idle) if (!resumable.includes(id)) await this.#content().drop(view.id, id);
       } catch (error) {
-        if (!isFault(error, 'VOLUME_UNKNOWN'))
+        if (!isKontikiError(error, 'VOLUME_UNKNOWN'))
           trouble ??= `failed to delete a backup's snapshot of ${view.id}: ${errorMessageOf(error)}`;
       }
     for (const name of unsent) this.#unsent.delete(name);
@@ -302,7 +302,7 @@ export class VolumeBackupService {
     try {
       return await this.#whileLinkBreaks(() => this.#content().snapshotTogether(ids, name));
     } catch (error) {
-      if (!isFault(error, 'VOLUME_QUESTION')) throw error;
+      if (!isKontikiError(error, 'VOLUME_QUESTION')) throw error;
       const claims = group.map(({ claim }) => claim).join(', ');
       warnings.push(
         `${claims} were not captured at one moment, because their node runs an earlier release: upgrade it`,
@@ -315,7 +315,7 @@ export class VolumeBackupService {
     const found: VolumeSnapshotRecord[] = [];
     for (const id of ids) {
       const snapshot = (await this.#backupSnapshotsOf(id)).find((one) => one.id === cut);
-      if (snapshot === undefined) throw new Fault('VOLUME_CUT', `the snapshot ${cut} of ${id} is gone`, 'never');
+      if (snapshot === undefined) throw new KontikiError('VOLUME_CUT', `the snapshot ${cut} of ${id} is gone`, 'never');
       found.push(snapshot);
     }
     return found;
@@ -374,7 +374,7 @@ export class VolumeBackupService {
     try {
       return ((await this.#options.content?.list(id)) ?? []).filter(isUsableSnapshot).map((snapshot) => snapshot.id);
     } catch (error) {
-      if (!isFault(error, 'VOLUME_UNKNOWN')) throw error;
+      if (!isKontikiError(error, 'VOLUME_UNKNOWN')) throw error;
       return [];
     }
   }
@@ -402,7 +402,11 @@ export class VolumeBackupService {
   #content(): BackedUpVolumeContent {
     const { content, wire } = this.#options;
     if (content !== undefined) return content;
-    throw new Fault('BACKUP_NO_VOLUMES', `${wire.self} cannot host replicated volumes: name another node`, 'elsewhere');
+    throw new KontikiError(
+      'BACKUP_NO_VOLUMES',
+      `${wire.self} cannot host replicated volumes: name another node`,
+      'elsewhere',
+    );
   }
 
   /** Returns undefined if that server runs an earlier release. */
@@ -412,8 +416,8 @@ export class VolumeBackupService {
         timeoutMs: UPLOAD_WAIT_MS,
       })) as UploadedVolume;
     } catch (error) {
-      if (isFault(error, 'WIRE_NO_METHOD')) return undefined;
-      throw isFault(error, 'WIRE_TIMEOUT') ? stillUploading(error) : error;
+      if (isKontikiError(error, 'WIRE_NO_METHOD')) return undefined;
+      throw isKontikiError(error, 'WIRE_TIMEOUT') ? stillUploading(error) : error;
     }
   }
 
@@ -423,7 +427,7 @@ export class VolumeBackupService {
       try {
         return await work();
       } catch (error) {
-        if (!isFault(error, 'VOLUME_LINK') || attempt === LINK_TRIES) throw error;
+        if (!isKontikiError(error, 'VOLUME_LINK') || attempt === LINK_TRIES) throw error;
       }
       await pause(this.#options.ports.clock, LINK_RETRY_MS);
     }

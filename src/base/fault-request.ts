@@ -10,7 +10,7 @@ import {
   POD_TARGET_FORMS,
   VICTIM_COUNT_FORMS,
 } from './fault-targets.ts';
-import { errorMessageOf, Fault } from './fault.ts';
+import { errorMessageOf, KontikiError } from './errors.ts';
 import {
   enumValidator,
   InvalidFieldError,
@@ -175,7 +175,7 @@ const OPTIONS = {
 } satisfies Record<FaultOption, Validator>;
 const REQUEST = objectValidator({ kind: readFaultKind, target: TEXT, ...OPTIONS });
 
-/** Checks a request as users write it, and fills in the defaults. Faults: POD_FAULT_REQUEST, caused by an InvalidFieldError. */
+/** Checks a request as users write it, and fills in the defaults. @throws POD_FAULT_REQUEST, caused by an InvalidFieldError. */
 export function parseFaultRequest(given: unknown): FaultRequest {
   try {
     const { kind, target: written, ...options } = REQUEST(given, '');
@@ -218,7 +218,7 @@ export function parseFaultRequest(given: unknown): FaultRequest {
       ...(seed !== undefined && { draw: seed }),
     };
   } catch (error) {
-    throw new Fault('POD_FAULT_REQUEST', errorMessageOf(error), 'never', error);
+    throw new KontikiError('POD_FAULT_REQUEST', errorMessageOf(error), 'never', error);
   }
 }
 

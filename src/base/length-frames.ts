@@ -1,5 +1,5 @@
 /** Frames messages on a byte stream. Each is preceded by its length in four bytes, big-endian. */
-import { Fault } from './fault.ts';
+import { KontikiError } from './errors.ts';
 
 const LENGTH_BYTES = 4;
 
@@ -23,8 +23,8 @@ export class LengthPrefixedFrameReader {
   }
 
   /**
-   * Adds a chunk, and returns the messages that it completes. Faults: FRAME_TOO_LARGE, after which the stream cannot be
-   * read further.
+   * Adds a chunk, and returns the messages that it completes.
+   * @throws FRAME_TOO_LARGE, after which the stream cannot be read further.
    */
   push(chunk: Uint8Array): Uint8Array[] {
     if (this.#waitingBytes + chunk.length < this.#neededBytes) {
@@ -44,7 +44,7 @@ export class LengthPrefixedFrameReader {
     while (bytes.length - at >= LENGTH_BYTES) {
       const length = view.getUint32(at);
       if (length > this.#messageBytesMax) {
-        throw new Fault(
+        throw new KontikiError(
           'FRAME_TOO_LARGE',
           `a message announces ${length} bytes; at most ${this.#messageBytesMax} are taken`,
           'never',

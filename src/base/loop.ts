@@ -4,7 +4,7 @@
  * may use `setInterval` instead.
  */
 import { backoffMs } from './backoff.ts';
-import { errorMessageOf } from './fault.ts';
+import { errorMessageOf } from './errors.ts';
 import type { Clock, Timer } from './ports/clock.ts';
 import type { Log } from './ports/log.ts';
 import type { ProblemKind } from './ports/problems.ts';

@@ -4,7 +4,7 @@
  * Read next: ports/problems.ts (the types), loop.ts (the main source), health/health.ts (where the list is
  * published).
  */
-import { errorMessageOf } from './fault.ts';
+import { errorMessageOf } from './errors.ts';
 import type { Clock } from './ports/clock.ts';
 import type { Log } from './ports/log.ts';
 import type { Problem, ProblemKind, Problems } from './ports/problems.ts';

@@ -2,7 +2,7 @@
  * Writes and reads the protobuf wire format by field number, without a schema. The callers know what the fields mean.
  * Source: protobuf.dev/programming-guides/encoding.
  */
-import { Fault } from './fault.ts';
+import { KontikiError } from './errors.ts';
 
 const VARINT = 0;
 const FIXED64 = 1;
@@ -137,11 +137,11 @@ export class ProtobufWriter {
   }
 }
 
-const problem = (message: string): Fault => new Fault('PROTOBUF', message, 'never');
+const problem = (message: string): KontikiError => new KontikiError('PROTOBUF', message, 'never');
 
 /**
  * Reads the fields of one message in order: call `next`, then the method for the field's type or `skip`. Every length
- * is checked against the remaining bytes. @throws Fault PROTOBUF.
+ * is checked against the remaining bytes. @throws KontikiError PROTOBUF.
  */
 export class ProtobufReader {
   field = 0;
@@ -198,7 +198,7 @@ export class ProtobufReader {
     return this.#integer();
   }
 
-  /** Reads an integer that must fit in a JavaScript number. @throws Fault PROTOBUF, also for values beyond 2^53. */
+  /** Reads an integer that must fit in a JavaScript number. @throws KontikiError PROTOBUF, also for values beyond 2^53. */
   number(): number {
     const value = this.integer();
     if (typeof value === 'bigint') throw problem(`the number ${value} is out of range`);
@@ -278,7 +278,7 @@ export interface ProtobufField {
 
 const NOTHING = Buffer.alloc(0);
 
-/** Iterates over all fields of a short message. @throws Fault PROTOBUF. */
+/** Iterates over all fields of a short message. @throws KontikiError PROTOBUF. */
 export function* protobufFields(message: Uint8Array): Generator<ProtobufField> {
   const reader = new ProtobufReader(message);
   while (reader.next()) {

@@ -3,7 +3,7 @@
  * nesting is bounded, bytes must be UTF-8, and objects have no prototype, so that a key `__proto__` is only a key.
  */
 import { parseExactInteger } from './exact-integers.ts';
-import { errorMessageOf, Fault } from './fault.ts';
+import { errorMessageOf, KontikiError } from './errors.ts';
 
 export interface ParsedJson {
   /** The parsed value. Objects have a null prototype, and the last of several duplicate keys wins. */
@@ -17,8 +17,8 @@ export const JSON_DEPTH_MAX = 1000;
 export const JSON_DUPLICATES_MAX = 100;
 
 /**
- * Parses JSON text or UTF-8 bytes. Faults: JSON_SYNTAX, JSON_UTF8, JSON_DEPTH, and JSON_NUMBER_RANGE for a number that
- * is not a finite double.
+ * Parses JSON text or UTF-8 bytes.
+ * @throws JSON_SYNTAX, JSON_UTF8, JSON_DEPTH, and JSON_NUMBER_RANGE for a number that is not a finite double.
  */
 export function parseStrictJson(input: Uint8Array | string): ParsedJson {
   const scanner = new Scanner(typeof input === 'string' ? input : decodeUtf8(input));
@@ -31,11 +31,12 @@ export const ANONYMOUS_JSON_DEPTH_MAX = 32;
 
 /**
  * Parses JSON from a caller who is not known yet, such as a token before its signature is checked. No part of it is given to
- * `JSON.parse`: that is native code, in which a flaw corrupts memory. Faults: those of `parseStrictJson`, and JSON_SIZE.
+ * `JSON.parse`: that is native code, in which a flaw corrupts memory.
+ * @throws those of `parseStrictJson`, and JSON_SIZE.
  */
 export function parseAnonymousJson(bytes: Uint8Array): unknown {
   if (bytes.length > ANONYMOUS_JSON_BYTES_MAX)
-    throw new Fault('JSON_SIZE', `the JSON is longer than ${ANONYMOUS_JSON_BYTES_MAX} bytes`, 'never');
+    throw new KontikiError('JSON_SIZE', `the JSON is longer than ${ANONYMOUS_JSON_BYTES_MAX} bytes`, 'never');
   return new Scanner(decodeUtf8(bytes), { depthMax: ANONYMOUS_JSON_DEPTH_MAX, partsMax: Infinity }).document();
 }
 
@@ -44,7 +45,8 @@ export const COMPANION_JSON_PARTS_MAX = 500_000;
 
 /**
  * Parses JSON from a companion process, which may have been taken over. As in `parseAnonymousJson`, no part of it is given to
- * `JSON.parse`. Faults: those of `parseStrictJson`, and JSON_SIZE.
+ * `JSON.parse`.
+ * @throws those of `parseStrictJson`, and JSON_SIZE.
  */
 export const parseCompanionJson = (bytes: Uint8Array): unknown =>
   new Scanner(decodeUtf8(bytes), { depthMax: ANONYMOUS_JSON_DEPTH_MAX, partsMax: COMPANION_JSON_PARTS_MAX }).document();
@@ -59,7 +61,7 @@ function decodeUtf8(bytes: Uint8Array): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   } catch (error) {
-    throw new Fault('JSON_UTF8', `the text is not valid UTF-8: ${errorMessageOf(error)}`, 'never', error);
+    throw new KontikiError('JSON_UTF8', `the text is not valid UTF-8: ${errorMessageOf(error)}`, 'never', error);
   }
 }
 
@@ -110,7 +112,7 @@ class Scanner {
 
   #countPart({ partsMax }: UntrustedLimits): void {
     if (++this.#parts > partsMax)
-      throw new Fault('JSON_SIZE', `the JSON has more than ${partsMax} values and escapes`, 'never');
+      throw new KontikiError('JSON_SIZE', `the JSON has more than ${partsMax} values and escapes`, 'never');
   }
 
   #value(): unknown {
@@ -181,7 +183,7 @@ class Scanner {
   #descend(): void {
     const depthMax = this.#untrusted?.depthMax ?? JSON_DEPTH_MAX;
     if (this.#path.length >= depthMax) {
-      throw new Fault('JSON_DEPTH', `the JSON is nested deeper than ${depthMax} levels`, 'never');
+      throw new KontikiError('JSON_DEPTH', `the JSON is nested deeper than ${depthMax} levels`, 'never');
     }
     this.#path.push('');
   }
@@ -273,7 +275,7 @@ class Scanner {
     const isInteger = match[1] === undefined && match[2] === undefined;
     if (!Number.isFinite(value)) {
       const where = this.#pathText() || 'the document';
-      throw new Fault('JSON_NUMBER_RANGE', `${where}: the number ${text} cannot be kept exactly`, 'never');
+      throw new KontikiError('JSON_NUMBER_RANGE', `${where}: the number ${text} cannot be kept exactly`, 'never');
     }
     this.#at += text.length;
     if (isInteger) return parseExactInteger(text);
@@ -312,11 +314,11 @@ class Scanner {
   }
 
   /** Creates a syntax error worded like those of Go's JSON decoder, which users know from Kubernetes. */
-  #syntax(where: string): Fault {
+  #syntax(where: string): KontikiError {
     const found = String.fromCodePoint(this.#text.codePointAt(this.#at) ?? 0);
     const quoted = found === "'" ? String.raw`'\''` : found === '"' ? `'"'` : `'${JSON.stringify(found).slice(1, -1)}'`;
     const isOver = this.#at >= this.#text.length;
-    return new Fault(
+    return new KontikiError(
       'JSON_SYNTAX',
       isOver ? 'unexpected end of JSON input' : `invalid character ${quoted} ${where}`,
       'never',

@@ -1,5 +1,5 @@
 /** Supervises a child process: when it exits, it is restarted with back-off. */
-import { errorMessageOf } from './fault.ts';
+import { errorMessageOf } from './errors.ts';
 import { createLoop } from './loop.ts';
 import type { Clock, Timer } from './ports/clock.ts';
 import type { Log } from './ports/log.ts';

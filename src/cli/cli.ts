@@ -5,7 +5,7 @@
  * simulator and the laboratory are in sim/ and lab/.
  * Read next: usage.ts (flags), help.ts, src/local/layout.ts, src/host/host.ts (runs a node).
  */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { nearestNameHint } from '#src/base/nearest-name.ts';
 import type { SaveCodeCache } from '#src/host/compiled.ts';
 import { type Command, COMMANDS, usageFormsOf } from './command-table.ts';
@@ -103,7 +103,7 @@ export async function main(args: string[], keepCode?: SaveCodeCache): Promise<nu
       return 2;
     }
     const ownCode = await command.exitCodeOf?.(error);
-    if (isFault(error)) {
+    if (isKontikiError(error)) {
       console.error(withUserInvocation(`kontiki ${name}: ${error.message} (${error.code})`));
       return ownCode ?? (error.code === 'CONFIG_INVALID' ? 2 : 1);
     }

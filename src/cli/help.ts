@@ -20,7 +20,8 @@ type HelpRow = [label: string, description: string];
 
 /**
  * Returns the help that `kontiki COMMAND ARGS --help` prints: that of the forms which the arguments mean, or else the
- * list of subcommands. Faults: SubcommandError for an unknown subcommand.
+ * list of subcommands.
+ * @throws SubcommandError for an unknown subcommand.
  */
 export function formatCommandHelp(
   { name, summary, forms }: { name: string; summary: string; forms: readonly CommandUsageForm[] },

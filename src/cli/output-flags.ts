@@ -1,5 +1,5 @@
 /** Flags that name a command's output files. Each file is checked for writability before the work starts. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { type ParsedFlags, readTextFlag, UsageError } from './usage.ts';
 
@@ -12,7 +12,8 @@ export interface CommandOutput {
 }
 
 /**
- * Returns an output for each of the named flags that was given, after checking that it is writable. Faults: UsageError.
+ * Returns an output for each of the named flags that was given, after checking that it is writable.
+ * @throws UsageError.
  */
 export async function resolveOutputFlags(flags: ParsedFlags, names: readonly string[]): Promise<CommandOutput[]> {
   const found: CommandOutput[] = [];

@@ -3,7 +3,7 @@
  * flags are a table that this file parses and help.ts prints.
  */
 import { parseArgs } from 'node:util';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { nearestNameHint } from '#src/base/nearest-name.ts';
 import { isHostNameOrIpv4, WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import { defaultDataDirectory, findNodeDataDirectory, LOCAL_CLUSTER_DIRECTORY } from '#src/local/default-data.ts';
@@ -60,7 +60,7 @@ export interface ParsedFlags {
 /**
  * Parses flags and positional arguments, in any order. `positionals` is the number of positional arguments; 'optional'
  * means zero or one, and 'any' means any number.
- * Faults: UsageError for an unknown, malformed, empty or repeated flag, and for surplus arguments.
+ * @throws UsageError for an unknown, malformed, empty or repeated flag, and for surplus arguments.
  */
 export function readFlags(args: string[], table: FlagTable, positionals: number | 'optional' | 'any' = 0): ParsedFlags {
   const [least, most] =
@@ -85,7 +85,7 @@ export function readFlags(args: string[], table: FlagTable, positionals: number 
 
 /**
  * Validates a subcommand, such as `verify` in `wal verify`.
- * Faults: SubcommandError, which names the near match, or else all subcommands.
+ * @throws SubcommandError, which names the near match, or else all subcommands.
  */
 export function requireSubcommand<Task extends string>(given: string | undefined, tasks: readonly Task[]): Task {
   const task = tasks.find((one) => one === given);

@@ -13,7 +13,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import {

@@ -13,7 +13,7 @@ import type { UserInfo } from '#src/api/objects/access.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { FieldValidation } from '#src/api/decode.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 
 /** The authenticated caller. */
 export interface Identity {
@@ -245,16 +245,16 @@ export async function found<T>(got: Promise<T>): Promise<T | undefined> {
 /** Creates a client with the permissions of the given identity. */
 export type ClientFor = (identity: Identity) => Client;
 
-/** Fault codes which mean that no server could be reached, or that the connection to it was lost. */
+/** Error codes which mean that no server could be reached, or that the connection to it was lost. */
 const NO_SERVER = ['AGENT_NO_SERVER', 'WIRE_UNREACHABLE', 'WIRE_LOST', 'WIRE_REFUSED'];
 const NO_LEADER = 'REPLICA_NO_LEADER';
 
 /**
  * Whether a request failed because no server was available. Such a failure says nothing about the requested objects.
  */
-export const isWithoutServer = (error: unknown): boolean => NO_SERVER.some((code) => isFault(error, code));
+export const isWithoutServer = (error: unknown): boolean => NO_SERVER.some((code) => isKontikiError(error, code));
 
-export const isUnanswered = (error: unknown): boolean => isWithoutServer(error) || isFault(error, NO_LEADER);
+export const isUnanswered = (error: unknown): boolean => isWithoutServer(error) || isKontikiError(error, NO_LEADER);
 
 /**
  * Returns the size of the next batch: the caller's own maximum `most`, or less if the client is currently pacing

@@ -73,7 +73,7 @@ export function sectionAsConfigMapData(section: SettingsSection, value: object):
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, String(one)]));
 }
 
-/** Reads the Settings object, if it exists. Faults: ApiError if it cannot be read now. */
+/** Reads the Settings object, if it exists. @throws ApiError if it cannot be read now. */
 export async function readSettingsObject(
   client: Client,
   options: { resourceVersion?: string } = {},
@@ -95,7 +95,7 @@ export const hasSettingsKind = (client: Client): boolean =>
 /**
  * Reads a section from the Settings object if it is set there, and otherwise from its ConfigMap. Returns undefined if
  * it is in neither.
- * Faults: ApiError if an object cannot be read now.
+ * @throws ApiError if an object cannot be read now.
  */
 export async function readClusterSettingsSection(
   client: Client,

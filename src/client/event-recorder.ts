@@ -12,7 +12,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { RateLimiter } from '#src/base/rate-limiter.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { batchSizeOf, type Write, type Client } from './client.ts';
 

@@ -9,7 +9,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { backoffMs } from '#src/base/backoff.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -340,7 +340,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
   }
 
   #later(run: number, error: unknown): void {
-    const isLeaderless = isFault(error, 'REPLICA_NO_LEADER') || isFault(error, 'AGENT_NO_SERVER');
+    const isLeaderless = isKontikiError(error, 'REPLICA_NO_LEADER') || isKontikiError(error, 'AGENT_NO_SERVER');
     const maxMs = isLeaderless ? LEADERLESS_RETRY_MAX_MS : INFORMER_RETRY_MAX_MS;
     const baseMs = backoffMs({ firstMs: INFORMER_RETRY_MIN_MS, maxMs }, this.#failures + 1);
     // Stop counting failures at the maximum delay, so that a long election does not lengthen the delay after a later,

@@ -6,7 +6,7 @@
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { fullImageName, parseImageReference } from '#src/base/image-reference.ts';
 import type { InstalledImageRecord } from '#src/base/ports/runtime.ts';
 import { boundedStringCheck, objectShapeCheck, optionalCheck } from '#src/base/shape.ts';
@@ -80,13 +80,14 @@ export function findLoadedImageForPod(
 }
 
 /**
- * Adds images to the list, replacing those with the same names. Faults: KUBELET_IMAGE if the list would be too long.
+ * Adds images to the list, replacing those with the same names.
+ * @throws KUBELET_IMAGE if the list would be too long.
  */
 export function withLoadedImages(all: readonly LoadedImage[], added: readonly LoadedImage[]): LoadedImage[] {
   const next = [...new Map([...all, ...added].map((one) => [loadedImageEngineName(one), one])).values()];
   const namespace = added[0]?.namespace;
-  const tooMany = (whose: string, most: number): Fault =>
-    new Fault(
+  const tooMany = (whose: string, most: number): KontikiError =>
+    new KontikiError(
       'KUBELET_IMAGE',
       `${whose} may have ${most} loaded images; remove old ones with 'kontiki image rm'`,
       'never',
@@ -104,7 +105,7 @@ const readMap = (client: Pick<Client, 'get'>): Promise<ConfigMap | undefined> =>
     }),
   );
 
-/** Faults: KUBELET_IMAGE if the list is corrupt. */
+/** @throws KUBELET_IMAGE if the list is corrupt. */
 export function parseLoadedImages(map: ConfigMap | undefined): LoadedImage[] {
   try {
     const all: unknown = JSON.parse(map?.data?.[KEY] ?? '[]');
@@ -113,18 +114,18 @@ export function parseLoadedImages(map: ConfigMap | undefined): LoadedImage[] {
     // The parse error is reported below.
   }
   const place = `${KEY} of the ConfigMap ${LOADED_IMAGES_CONFIG_MAP.namespace}/${LOADED_IMAGES_CONFIG_MAP.name}`;
-  throw new Fault(
+  throw new KontikiError(
     'KUBELET_IMAGE',
     `${place} is no list of images; restore it, or delete it and load the images again`,
     'never',
   );
 }
 
-/** Reads the list of loaded images. Faults: ApiError, KUBELET_IMAGE. */
+/** Reads the list of loaded images. @throws ApiError, KUBELET_IMAGE. */
 export const readLoadedImages = async (client: Pick<Client, 'get'>): Promise<LoadedImage[]> =>
   parseLoadedImages(await readMap(client));
 
-/** Applies `change` to the list, and stores and returns the result. Faults: ApiError, KUBELET_IMAGE. */
+/** Applies `change` to the list, and stores and returns the result. @throws ApiError, KUBELET_IMAGE. */
 export async function changeLoadedImages(
   client: Pick<Client, 'get' | 'create' | 'update'>,
   change: (all: LoadedImage[]) => LoadedImage[],
@@ -142,7 +143,8 @@ export async function changeLoadedImages(
 
 /**
  * Returns the ConfigMap without the images of this namespace, or undefined if it lists none. A corrupt list gives no Pod an image, so
- * it counts as empty here. Faults: ApiError.
+ * it counts as empty here.
+ * @throws ApiError.
  */
 export async function imageListWithoutNamespace(
   client: Pick<Client, 'get'>,

@@ -5,7 +5,7 @@
  * Read next: node/shared-parts.ts (rejects revoked certificates).
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
@@ -93,14 +93,14 @@ export interface ClientCertificateView extends Omit<ClientCertificateRecord, 'by
 
 export interface ClientCertificateRegistry {
   /**
-   * Records a new client certificate, and removes the records of expired certificates. Faults: CLUSTER_ACCESS if there
-   * are too many.
+   * Records a new client certificate, and removes the records of expired certificates.
+   * @throws CLUSTER_ACCESS if there are too many.
    */
   register(fingerprint: string, record: ClientCertificateRecord, nowMs: number): Promise<void>;
   /** Records the use of a certificate, at most once a day. */
   used(fingerprint: string, client: { name: string; expiresMs?: number | undefined }, nowMs: number): Promise<void>;
   list(): Promise<ClientCertificateView[]>;
-  /** Revokes certificates by id or by user name, and returns them. Faults: CLUSTER_ACCESS_UNKNOWN. */
+  /** Revokes certificates by id or by user name, and returns them. @throws CLUSTER_ACCESS_UNKNOWN. */
   withdraw(asked: string, nowMs: number): Promise<ClientCertificateView[]>;
   /** Revokes the kubeconfigs that were written into this node's data directory, also earlier ones, and returns them. */
   withdrawOfNode(node: string, nowMs: number): Promise<ClientCertificateView[]>;
@@ -162,7 +162,7 @@ export function createCertificateRegistry(options: {
     const expired = [...known].filter(([, one]) => isOver(one)).map(([one]) => one);
     if (known.size - expired.length >= CLIENT_CERTIFICATE_RECORDS_MAX) {
       const message = `the cluster already has ${CLIENT_CERTIFICATE_RECORDS_MAX} kubeconfigs; 'kontiki access list' shows them, and withdrawn ones count until they expire`;
-      throw new Fault('CLUSTER_ACCESS', message, 'never');
+      throw new KontikiError('CLUSTER_ACCESS', message, 'never');
     }
     const forgotten = expired.flatMap((one) => [removal(ACCESS + one), removal(WITHDRAWN + one)]);
     const replaced = [...known].filter(
@@ -221,7 +221,7 @@ export function createCertificateRegistry(options: {
       );
       if (withdrawn.length > 0) return withdrawn;
       const message = `no kubeconfig has the id or name '${asked.slice(0, 64)}'; 'kontiki access list' shows them`;
-      throw new Fault('CLUSTER_ACCESS_UNKNOWN', message, 'never');
+      throw new KontikiError('CLUSTER_ACCESS_UNKNOWN', message, 'never');
     },
     withdrawOfNode: (node, nowMs) => withdrawWhere((_, record) => record.node === node, nowMs),
     async forget(asked, nowMs) {
@@ -260,11 +260,11 @@ export interface KubeconfigRequest {
   scope?: KubeconfigScope;
 }
 
-/** Parses the body of a request for a kubeconfig. Faults: CLUSTER_REQUEST. */
+/** Parses the body of a request for a kubeconfig. @throws CLUSTER_REQUEST. */
 export function parseKubeconfigRequest(body: unknown): KubeconfigRequest {
   const { name, lifeSeconds = 365 * 86_400, role, namespace } = (body ?? {}) as Record<string, unknown>;
   const bad = (message: string): never => {
-    throw new Fault('CLUSTER_REQUEST', message, 'never');
+    throw new KontikiError('CLUSTER_REQUEST', message, 'never');
   };
   if (typeof name !== 'string' || !NAME.test(name))
     bad(

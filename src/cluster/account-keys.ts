@@ -13,7 +13,7 @@ export interface ServiceAccountKeys {
   readonly publicKey: PublicKeyInfo;
   /** All keys whose tokens are accepted, starting with the current signing key. */
   readonly publicKeys: readonly PublicKeyInfo[];
-  /** Signs bytes with the current key. Faults: CLUSTER_UNFINISHED, SEAL_BROKEN. */
+  /** Signs bytes with the current key. @throws CLUSTER_UNFINISHED, SEAL_BROKEN. */
   sign(bytes: Uint8Array): Promise<Uint8Array>;
   verify(bytes: Uint8Array, signature: Uint8Array): Promise<boolean>;
   /** Whether the certificate with this fingerprint was revoked, which also ends any session started with it. */

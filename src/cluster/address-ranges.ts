@@ -1,12 +1,12 @@
 /** Chooses a cluster's ranges for Pods and Services, and divides the Pod range among the nodes. Pure. */
 import { ipv4RangeSize, parseIpv4Range, addressRangesOverlap, type Ipv4AddressRange } from '#src/base/cidr.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
-/** Parses an IPv4 range in CIDR notation. Faults: CLUSTER_RANGE. */
+/** Parses an IPv4 range in CIDR notation. @throws CLUSTER_RANGE. */
 export function parseIpv4AddressRange(text: string): Ipv4AddressRange {
   const range = parseIpv4Range(text);
   if (range === undefined)
-    throw new Fault('CLUSTER_RANGE', `'${text}' is not an IPv4 range such as 10.64.0.0/16`, 'never');
+    throw new KontikiError('CLUSTER_RANGE', `'${text}' is not an IPv4 range such as 10.64.0.0/16`, 'never');
   return range;
 }
 
@@ -47,7 +47,7 @@ const CANDIDATE_BITS = 16;
 /**
  * Chooses two /16 ranges that the host does not route. If a VPN routes all private addresses, the ranges are taken from
  * within its widest route, since the cluster's narrower routes take precedence. The ranges never overlap `taken`.
- * Faults: CLUSTER_RANGE.
+ * @throws CLUSTER_RANGE.
  */
 export function choosePodAndServiceRanges(
   mode: 'routed' | 'loopback',
@@ -70,7 +70,7 @@ export function choosePodAndServiceRanges(
     .filter(({ narrowest }) => narrowest < CANDIDATE_BITS)
     .toSorted((a, b) => a.narrowest - b.narrowest);
   if (best !== undefined) return best.pair;
-  throw new Fault(
+  throw new KontikiError(
     'CLUSTER_RANGE',
     "no free pair of /16 ranges was found; choose two with --pod-range and --service-range of 'kontiki up', or the settings ranges.pods and ranges.services",
     'never',

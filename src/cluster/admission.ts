@@ -2,7 +2,7 @@
  * Reserves a name and a Pod address range for a joining node, and checks each later start of the node against its
  * record. Transaction conditions keep two concurrent joins from conflicting.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { isSameOrLaterNodeStart, type NodeStartHistory } from './identity.ts';
@@ -33,8 +33,8 @@ export interface NodeAdmissionStore {
 }
 
 /**
- * Reserves the joining node's name and Pod range, retrying on conflicts. Faults: CLUSTER_NAME_TAKEN, CLUSTER_FULL,
- * CLUSTER_BUSY.
+ * Reserves the joining node's name and Pod range, retrying on conflicts.
+ * @throws CLUSTER_NAME_TAKEN, CLUSTER_FULL, CLUSTER_BUSY.
  */
 export async function reserveNodeNameAndRange(
   store: NodeAdmissionStore,
@@ -45,7 +45,7 @@ export async function reserveNodeNameAndRange(
     const record = await tryAdmit(store, joiner, podRanges);
     if (record) return record;
   }
-  throw new Fault(
+  throw new KontikiError(
     'CLUSTER_BUSY',
     `${CLUSTER_RECORD_ATTEMPTS_MAX} other joins took the ranges this one wanted; try again`,
     'later',
@@ -63,7 +63,7 @@ async function tryAdmit(
   if (known && (known.member ?? name) === member) {
     if (known.incarnation === incarnation && known.role === role) return known;
     if (known.incarnation === incarnation) throw otherRole(name, known);
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_NAME_TAKEN',
       `the name '${name}' belongs to another data directory (incarnation ${known.incarnation}), whose node does not answer now. If that is this node, and its disk is lost, end its old membership first ('kontiki member remove ${name}'); if it is another one that is only switched off, give this one a different name (--name)`,
       'never',
@@ -76,7 +76,7 @@ async function tryAdmit(
   let podIndex = own?.[0] ?? 0;
   while (own === undefined && ranges.has(podIndex)) podIndex += 1;
   if (podIndex >= podRanges)
-    throw new Fault('CLUSTER_FULL', `all ${podRanges} Pod ranges of this cluster are taken`, 'never');
+    throw new KontikiError('CLUSTER_FULL', `all ${podRanges} Pod ranges of this cluster are taken`, 'never');
   const record: NodeRecord = {
     ...(member === name ? {} : { member }),
     ...(role === undefined ? {} : { role }),
@@ -108,8 +108,8 @@ async function tryAdmit(
  * Creates the fault for a node that joins in a different role than before. A server has promised to keep the Raft log,
  * and an agent has no key for it, so a data directory cannot switch between the two roles.
  */
-function otherRole(name: string, { role }: NodeRecord): Fault {
-  return new Fault(
+function otherRole(name: string, { role }: NodeRecord): KontikiError {
+  return new KontikiError(
     'CLUSTER_NAME_TAKEN',
     `'${name}' joined as ${role === 'agent' ? 'an agent' : 'a server'}; 'kontiki role ${role === 'agent' ? 'server' : 'agent'}' on its machine changes that`,
     'never',
@@ -117,24 +117,25 @@ function otherRole(name: string, { role }: NodeRecord): Fault {
 }
 
 /**
- * Checks a node's start against its record in the cluster. Faults: CLUSTER_UNFINISHED, CLUSTER_NAME_TAKEN,
- * CLUSTER_OLD_COPY.
+ * Checks a node's start against its record in the cluster.
+ * @throws CLUSTER_UNFINISHED, CLUSTER_NAME_TAKEN, CLUSTER_OLD_COPY.
  */
 export function checkNodeStartAgainstRecord(
   name: string,
   known: NodeRecord | undefined,
   { incarnation, boots, runs }: NodeStartHistory & { incarnation: string },
 ): asserts known is NodeRecord {
-  if (known === undefined) throw new Fault('CLUSTER_UNFINISHED', `the cluster has no record of '${name}' yet`, 'later');
+  if (known === undefined)
+    throw new KontikiError('CLUSTER_UNFINISHED', `the cluster has no record of '${name}' yet`, 'later');
   if (known.incarnation !== incarnation) {
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_NAME_TAKEN',
       `the cluster knows node '${name}' by another data directory than this one; it was removed, or it rejoined from elsewhere`,
       'never',
     );
   }
   if (!isSameOrLaterNodeStart({ boots, runs }, { boots: known.boots ?? 0, run: known.run })) {
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_OLD_COPY',
       `this data directory of '${name}' says that it was started ${boots} times, the cluster has seen ${known.boots} starts: it is an older copy, and may lack what this node has promised; use the newest one, or end its membership ('kontiki member remove ${name}') and join with an empty directory`,
       'never',

@@ -2,7 +2,7 @@
  * Compares the clocks of machines. Raft does not depend on them, but a token or certificate issued by one machine is
  * validated with another machine's clock. Pure.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 /**
  * The largest clock difference with which a node may join; beyond it, other nodes would reject its tokens. Tokens have
@@ -59,10 +59,11 @@ export function clockSkewAlarm(aheadMs: number | undefined): string | undefined 
 
 /**
  * Rejects a join if the clocks differ too much. `aheadMs` is how far the joining node's clock is ahead of the clock of
- * `server`. Faults: CLUSTER_CLOCK.
+ * `server`.
+ * @throws CLUSTER_CLOCK.
  */
 export function requireClocksInSync(aheadMs: number, server: string): void {
   if (Math.abs(aheadMs) <= JOIN_CLOCK_SKEW_MS_MAX) return;
   const message = `the clock of the node that wants to join is ${formatClockOffset(aheadMs)} that of ${server}; ${REMEDY}, then start the node again`;
-  throw new Fault('CLUSTER_CLOCK', message, 'never');
+  throw new KontikiError('CLUSTER_CLOCK', message, 'never');
 }

@@ -13,7 +13,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { putClientCertificateRecord, type ClientCertificateRecord, type KubeconfigScope } from './access.ts';
 import { nodePodRange, nodePodRangeCount, parseIpv4AddressRange } from './address-ranges.ts';
 import { requireClocksInSync } from './clocks.ts';
@@ -196,7 +196,8 @@ interface Admitting {
 }
 
 /**
- * Admits a node: checks its secret, gives it a Pod range and certificates, and adds a server as a learner. Faults: CLUSTER_TOKEN,
+ * Admits a node: checks its secret, gives it a Pod range and certificates, and adds a server as a learner.
+ * @throws CLUSTER_TOKEN,
  * CLUSTER_CLOCK, CLUSTER_NAME_TAKEN, CLUSTER_FULL, CLUSTER_LOOPBACK, REPLICA_NOT_LEADER (ask the leader).
  */
 export async function admitNode(options: Admitting, request: JoinRequest): Promise<JoinResponse> {
@@ -210,7 +211,7 @@ export async function admitNode(options: Admitting, request: JoinRequest): Promi
     // Release a single-use join token after a definite rejection, for example of the node's name, so that the token
     // stays valid. After any other failure the node may have been admitted, and it retries with the same token. If
     // releasing the token fails, the operator creates a new token.
-    if (isTaken && isFault(error) && error.retry === 'never')
+    if (isTaken && isKontikiError(error) && error.retry === 'never')
       await records.tokens.giveBack(token, joiner).catch(() => undefined);
     throw error;
   }
@@ -235,7 +236,7 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
   const joiner = { name: nodeName, member, incarnation: request.incarnation, peerAddress, role };
   const record = await records.admit(joiner, podRanges).catch(async (error: unknown) => {
     // If the node that has this name is responding, replace the fault: its usual message advises removing that node.
-    if (isFault(error, 'CLUSTER_NAME_TAKEN') && (await isMemberRespondingNow(clock, membership, member)))
+    if (isKontikiError(error, 'CLUSTER_NAME_TAKEN') && (await isMemberRespondingNow(clock, membership, member)))
       throw nameInUse(nodeName, membership.status().addresses[member]);
     throw error;
   });
@@ -289,8 +290,8 @@ async function endFormer(records: ClusterRecords, { nodeName, former }: JoinRequ
   if (known?.role === 'agent' && known.left !== true && known.incarnation === former) await records.release(nodeName);
 }
 
-function nameInUse(name: string, address = 'an address that is not known'): Fault {
-  return new Fault(
+function nameInUse(name: string, address = 'an address that is not known'): KontikiError {
+  return new KontikiError(
     'CLUSTER_NAME_TAKEN',
     `another node of the name '${name}' runs, and answers at ${address}; give this one a different name (--name)`,
     'never',
@@ -326,14 +327,15 @@ export const currentServingAuthority = ({ trust }: NodeKeys): string =>
 
 /**
  * Returns the serving CA whose hash is in a joining node's token. For an unknown hash it returns the current CA, which
- * the joining node then rejects itself. Faults: CLUSTER_TOKEN_ENDED.
+ * the joining node then rejects itself.
+ * @throws CLUSTER_TOKEN_ENDED.
  */
 export function servingAuthorityOf(crypto: Crypto, keys: NodeKeys, hash: string): string {
   const current = currentServingAuthority(keys);
   if (hash === '') return current;
   const found = splitPemBlocks(keys.trust.serving).find((pem) => sha256HexOfText(crypto, pem) === hash);
   if (found !== undefined || keys.trust.ended?.includes(hash) !== true) return found ?? current;
-  throw new Fault(
+  throw new KontikiError(
     'CLUSTER_TOKEN_ENDED',
     "the join token is older than the cluster's current serving CA; 'kontiki token create' on a node of the cluster creates a new one",
     'never',
@@ -424,7 +426,7 @@ async function addMember(clock: Clock, membership: RaftMembership, id: string, a
       else if (status.addresses[id] !== address) await membership.setAddress(id, address);
       return;
     } catch (error) {
-      if (!isFault(error, 'REPLICA_CHANGE_IN_FLIGHT') || attempt >= ADD_ATTEMPTS_MAX) throw error;
+      if (!isKontikiError(error, 'REPLICA_CHANGE_IN_FLIGHT') || attempt >= ADD_ATTEMPTS_MAX) throw error;
     }
     await pause(clock, ADD_PAUSE_MS);
   }

@@ -8,7 +8,7 @@
  *   join-token      on the first node: the token for other nodes
  */
 import type { Disk } from '#src/base/ports/disk.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import type { LeafCertificate, PublicTrustBundle } from './pki.ts';
 
@@ -116,7 +116,7 @@ function parse<T>(path: string, text: string): T {
   try {
     return JSON.parse(text) as T;
   } catch (error) {
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_IDENTITY_BROKEN',
       `${path} in the data directory is not valid JSON; restore it from a copy of the directory, or, ${REJOIN_ADVICE}`,
       'never',
@@ -126,8 +126,8 @@ function parse<T>(path: string, text: string): T {
 }
 
 /**
- * Reads the node's identity and keys, or returns undefined if the directory is empty. Faults:
- * CLUSTER_FOREIGN_DIRECTORY, CLUSTER_IDENTITY_BROKEN.
+ * Reads the node's identity and keys, or returns undefined if the directory is empty.
+ * @throws CLUSTER_FOREIGN_DIRECTORY, CLUSTER_IDENTITY_BROKEN.
  */
 export async function readNodeIdentity(
   disk: Disk,
@@ -137,7 +137,7 @@ export async function readNodeIdentity(
   if (text === undefined) return undefined;
   const identity = parse<StoredNodeIdentity>(IDENTITY, text);
   if (identity.nodeName !== nodeName) {
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_FOREIGN_DIRECTORY',
       `the data directory belongs to node '${identity.nodeName}' of cluster ${identity.clusterId}, and this node is '${nodeName}'; name another directory, or set name: ${identity.nodeName}`,
       'never',
@@ -145,7 +145,7 @@ export async function readNodeIdentity(
   }
   const keys = await readDiskTextFile(disk, KEYS);
   if (keys === undefined) {
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_IDENTITY_BROKEN',
       `${KEYS} is missing in the data directory; restore it from a copy of the directory, or, ${REJOIN_ADVICE}`,
       'never',
@@ -184,7 +184,7 @@ export async function recordNodeStart(disk: Disk, run: string): Promise<NodeStar
   const [count, ...runs] = (text ?? '0').trim().split(/\s+/);
   const before = Number(count);
   if (!Number.isSafeInteger(before) || before < 0) {
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_IDENTITY_BROKEN',
       `${BOOTS} in the data directory holds ${JSON.stringify(text)} and not a number of starts; ${REJOIN_ADVICE}; otherwise 'kontiki recover DIR' creates a new cluster from its data`,
       'never',
@@ -230,11 +230,11 @@ export async function endDataDirectoryRebuild(disk: Disk): Promise<void> {
 
 /**
  * Rejects a directory that is marked as a copy or as partly rebuilt, which neither a node nor a command may use.
- * Faults: CLUSTER_COPY, CLUSTER_IDENTITY_BROKEN.
+ * @throws CLUSTER_COPY, CLUSTER_IDENTITY_BROKEN.
  */
 export async function checkDirectoryUsable(disk: Disk): Promise<void> {
   if (await disk.exists(REBUILDING)) {
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_IDENTITY_BROKEN',
       "a recovery or restore of this data directory was interrupted; repeat it from the copy that was made before it ('.before-recover-'), or from the backup in an empty directory",
       'never',
@@ -242,7 +242,7 @@ export async function checkDirectoryUsable(disk: Disk): Promise<void> {
   }
   const why = await readDiskTextFile(disk, COPY);
   if (why === undefined) return;
-  throw new Fault(
+  throw new KontikiError(
     'CLUSTER_COPY',
     `this data directory is a copy of one that was in use: ${why.trim()}; remove it, and join under another name where a node is wanted here`,
     'never',

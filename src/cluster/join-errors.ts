@@ -2,7 +2,7 @@
  * Explains why a joining node could not reach the given address, and what to change. The underlying libraries know
  * neither which port was meant nor that a clock is wrong.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 
 /** The default distance from a node's API port to its peer port. */
 const PEER_PORT_OFFSET = 1000;
@@ -21,7 +21,7 @@ const CAUSES: readonly [RegExp, string][] = [
 ];
 
 /** Creates the fault for a failed join request. Errors that may be temporary are marked as retryable. */
-export function joinUnreachableFault(server: string, error: unknown): Fault {
+export function joinUnreachableError(server: string, error: unknown): KontikiError {
   const cause = (error as { cause?: { code?: unknown } }).cause?.code;
   const text = errorMessageOf(error);
   if (PEER_PORT.test(text)) {
@@ -29,18 +29,18 @@ export function joinUnreachableFault(server: string, error: unknown): Fault {
     const own = `https://${hostname}:${Number(port) - PEER_PORT_OFFSET}`;
     const right = Number(port) > PEER_PORT_OFFSET ? `, mostly ${own}` : '';
     const message = `${server} is the port for links between nodes; the join needs that of the API${right}`;
-    return new Fault('CLUSTER_JOIN_ADDRESS', message, 'never', error);
+    return new KontikiError('CLUSTER_JOIN_ADDRESS', message, 'never', error);
   }
   const known = CAUSES.find(([code]) => typeof cause === 'string' && code.test(cause));
   if (known !== undefined) {
     const retry = cause === 'EPROTO' ? 'never' : 'later';
-    return new Fault('CLUSTER_JOIN_ADDRESS', `${server}: ${known[1]} (${String(cause)})`, retry, error);
+    return new KontikiError('CLUSTER_JOIN_ADDRESS', `${server}: ${known[1]} (${String(cause)})`, retry, error);
   }
-  if (error instanceof Fault) return error;
-  return new Fault('CLUSTER_JOIN_ADDRESS', `${server}: ${text}`, 'later', error);
+  if (error instanceof KontikiError) return error;
+  return new KontikiError('CLUSTER_JOIN_ADDRESS', `${server}: ${text}`, 'later', error);
 }
 
 /** Creates the fault for a response from something other than Kontiki. */
-export function notKontikiServerFault(server: string, what: string): Fault {
-  return new Fault('CLUSTER_JOIN_ADDRESS', `${server}: ${NO_API}, but something that ${what}; ${GIVE}`, 'never');
+export function notKontikiServerError(server: string, what: string): KontikiError {
+  return new KontikiError('CLUSTER_JOIN_ADDRESS', `${server}: ${NO_API}, but something that ${what}; ${GIVE}`, 'never');
 }

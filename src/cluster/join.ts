@@ -6,15 +6,15 @@
  * The joining node fetches the CA certificate over an unverified connection, checks it against the hash, and sends the
  * secret only over a connection that this CA verifies. The cluster stores the secret's hash.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { HttpStatusFault } from '#src/base/http-faults.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
+import { HttpStatusError } from '#src/base/http-errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http, HttpFetchOptions, HttpFetchResult } from '#src/base/ports/http.ts';
 import { requireClocksInSync } from './clocks.ts';
 import type { NodeKeys } from './identity.ts';
-import { joinUnreachableFault, notKontikiServerFault } from './join-errors.ts';
+import { joinUnreachableError, notKontikiServerError } from './join-errors.ts';
 
 const TIMEOUT_MS = 5000;
 const ANSWER_BYTES_MAX = 1024 * 1024;
@@ -92,11 +92,11 @@ export const USED_JOIN_TOKEN_PLACEHOLDER = 'used';
 function parseToken(token: string): Proof {
   if (token === USED_JOIN_TOKEN_PLACEHOLDER) {
     const remedy = "put another one there ('kontiki token create' on a server prints it)";
-    throw new Fault('CLUSTER_TOKEN', `join.token was removed when this node joined before; ${remedy}`, 'never');
+    throw new KontikiError('CLUSTER_TOKEN', `join.token was removed when this node joined before; ${remedy}`, 'never');
   }
   const [version, authorityHash, secret, ...rest] = token.split('.');
   if (version !== 'kontiki1' || !authorityHash || !secret || rest.length > 0 || !/^[0-9a-f]{64}$/.test(authorityHash)) {
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_TOKEN',
       "join.token is not of the form kontiki1.<hash>.<secret>; copy it whole from the first node's file join-token",
       'never',
@@ -111,10 +111,10 @@ export function quoteReceivedValue(value: unknown): string {
   return JSON.stringify(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text);
 }
 
-/** Checks that the name is valid for a Node. Faults: CLUSTER_NODE_NAME. */
+/** Checks that the name is valid for a Node. @throws CLUSTER_NODE_NAME. */
 export function checkNodeName(name: unknown): string {
   if (typeof name !== 'string' || !NAME.test(name)) {
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_NODE_NAME',
       `node name ${quoteReceivedValue(name)} is not a DNS-1123 label (lower-case letters, digits and -, at most 63 characters)`,
       'never',
@@ -124,8 +124,8 @@ export function checkNodeName(name: unknown): string {
 }
 
 /**
- * Validates a member name: a node name, followed by a membership number if the node rejoined after a removal. Faults:
- * CLUSTER_NODE_NAME.
+ * Validates a member name: a node name, followed by a membership number if the node rejoined after a removal.
+ * @throws CLUSTER_NODE_NAME.
  */
 export function checkMemberName(name: unknown): string {
   const [node, life] = typeof name === 'string' ? (/^([^.]+)\.([1-9]\d{0,8})$/.exec(name) ?? []).slice(1) : [];
@@ -133,22 +133,26 @@ export function checkMemberName(name: unknown): string {
   return name as string;
 }
 
-/** Checks the host:port at which peers reach a node. Faults: CLUSTER_ADDRESS. */
+/** Checks the host:port at which peers reach a node. @throws CLUSTER_ADDRESS. */
 export function checkPeerAddress(address: unknown): string {
   const [, port] = (typeof address === 'string' && PEER_ADDRESS.exec(address)) || [];
   if (port !== undefined && Number(port) >= 1 && Number(port) <= 65_535) return address as string;
-  throw new Fault(
+  throw new KontikiError(
     'CLUSTER_ADDRESS',
     `peer address ${quoteReceivedValue(address)} is not of the form host:port`,
     'never',
   );
 }
 
-/** Checks the body of a join request. Faults: CLUSTER_JOIN_REQUEST, CLUSTER_NODE_NAME. */
+/** Checks the body of a join request. @throws CLUSTER_JOIN_REQUEST, CLUSTER_NODE_NAME. */
 export function parseJoinRequest(body: unknown): JoinRequest {
   const given = body as Partial<JoinRequest> | null;
   const bad = (field: string): never => {
-    throw new Fault('CLUSTER_JOIN_REQUEST', `field '${field}' of the join request is missing or malformed`, 'never');
+    throw new KontikiError(
+      'CLUSTER_JOIN_REQUEST',
+      `field '${field}' of the join request is missing or malformed`,
+      'never',
+    );
   };
   if (typeof given !== 'object' || given === null) return bad('(body)');
   if (typeof given.secret !== 'string') bad('secret');
@@ -166,10 +170,10 @@ export function parseJoinRequest(body: unknown): JoinRequest {
 }
 
 /** Creates the fault for a rejected join, with the rejecting node's message. */
-function refusalOf(status: number, body: Uint8Array, server: string): Fault {
+function refusalOf(status: number, body: Uint8Array, server: string): KontikiError {
   const message = messageIn(body);
-  if (message === undefined) return notKontikiServerFault(server, `answers the join with status ${status}`);
-  return new HttpStatusFault(
+  if (message === undefined) return notKontikiServerError(server, `answers the join with status ${status}`);
+  return new HttpStatusError(
     status,
     'CLUSTER_JOIN_REFUSED',
     `${server} refused the join (${status}): ${message}`,
@@ -211,8 +215,8 @@ interface Proof {
 }
 
 /**
- * Joins a cluster, on the joiner's side. Faults: CLUSTER_TOKEN, CLUSTER_CLOCK, CLUSTER_JOIN_ADDRESS, CLUSTER_JOIN_REFUSED,
- * HTTP_*.
+ * Joins a cluster, on the joiner's side.
+ * @throws CLUSTER_TOKEN, CLUSTER_CLOCK, CLUSTER_JOIN_ADDRESS, CLUSTER_JOIN_REFUSED, HTTP_*.
  */
 export async function joinCluster(joining: Joining): Promise<JoinResponse> {
   const body = { ...joining.request, nowMs: Math.round(joining.clock.wallMs()) };
@@ -222,8 +226,8 @@ export async function joinCluster(joining: Joining): Promise<JoinResponse> {
 
 /**
  * Asks a cluster node to connect back to a listening address on this machine. Returns the reason if it could not, or
- * undefined on success. Faults: those of `joinCluster`; CLUSTER_JOIN_REFUSED also if the server's release does not
- * support this request.
+ * undefined on success.
+ * @throws those of `joinCluster`; CLUSTER_JOIN_REFUSED also if the server's release does not support this request.
  */
 export async function checkReachableFromCluster(
   joining: Omit<Joining, 'request'>,
@@ -234,8 +238,8 @@ export async function checkReachableFromCluster(
 }
 
 /**
- * Asks the cluster whether the join token would admit a node in this role, without consuming the token. Faults: those
- * of `joinCluster`.
+ * Asks the cluster whether the join token would admit a node in this role, without consuming the token.
+ * @throws those of `joinCluster`.
  */
 export async function checkJoinToken(joining: Omit<Joining, 'request'>, role: 'server' | 'agent'): Promise<void> {
   const how = { path: '/cluster/v1/reach', body: { role }, timeoutMs: TIMEOUT_MS };
@@ -244,8 +248,8 @@ export async function checkJoinToken(joining: Omit<Joining, 'request'>, role: 's
 
 /**
  * Sends a token-authenticated request and returns the response. Servers, agents and clusters that join a federation all
- * use this handshake. The secret is sent only over a connection verified by the CA that the token names. Faults: those
- * of `joinCluster`.
+ * use this handshake. The secret is sent only over a connection verified by the CA that the token names.
+ * @throws those of `joinCluster`.
  */
 export async function requestWithJoinToken(
   asking: Asking,
@@ -267,7 +271,7 @@ export async function requestWithJoinToken(
     return JSON.parse(new TextDecoder().decode(answer.body)) as unknown;
   } catch (error) {
     const message = `${server} answered the join with invalid JSON: ${errorMessageOf(error)}`;
-    throw new Fault('CLUSTER_JOIN_REFUSED', message, 'never', error);
+    throw new KontikiError('CLUSTER_JOIN_REFUSED', message, 'never', error);
   }
 }
 
@@ -283,13 +287,13 @@ async function authorityOf(asking: Asking, authorityHash: string): Promise<strin
   const authorityPem = new TextDecoder().decode(body);
   if (status === 503 || status === 429 || status === 410) throw refusalOf(status, body, server);
   if (status !== 200 || !authorityPem.startsWith('-----BEGIN CERTIFICATE'))
-    throw notKontikiServerFault(server, `answers with status ${status} and no certificate`);
+    throw notKontikiServerError(server, `answers with status ${status} and no certificate`);
   // Compares clocks before the first verified request: with a wrong clock TLS would only report that the certificate is not yet
   // valid.
   const theirMs = Date.parse(headers['date'] ?? '');
   if (clock !== undefined && !Number.isNaN(theirMs)) requireClocksInSync(clock.wallMs() - theirMs, server);
   if (sha256HexOfText(crypto, authorityPem) !== authorityHash) {
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_TOKEN',
       `${server} presents a CA that does not match the token: a wrong address, a token of another cluster, or an intercepted connection`,
       'never',
@@ -305,6 +309,6 @@ async function sendRequest(
   try {
     return await http.fetch({ ...request, isInCluster: true, bodyBytesMax: ANSWER_BYTES_MAX });
   } catch (error) {
-    throw joinUnreachableFault(server, error);
+    throw joinUnreachableError(server, error);
   }
 }

@@ -2,7 +2,7 @@
  * Notices a link that carries small packets and drops large ones, as a switch port with a wrong MTU does. Pings, connection
  * attempts and short log entries all pass it, so whatever must notice it sends padding.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 
@@ -26,7 +26,7 @@ export function reachesVoterWithLargePackets(
   const ask = (voter: string): Promise<unknown> =>
     wire
       .request(voter, HEARD_PEERS_RPC, PACKET_PADDING, { timeoutMs: ANSWER_MS })
-      .catch((error: unknown) => isFault(error, 'WIRE_NO_METHOD') || Promise.reject(error as Error));
+      .catch((error: unknown) => isKontikiError(error, 'WIRE_NO_METHOD') || Promise.reject(error as Error));
   return Promise.any(others.map(ask)).then(
     () => true,
     () => false,

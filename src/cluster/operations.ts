@@ -2,7 +2,7 @@
  * Carries out an operator's membership changes. Each change either succeeds, or is rejected with a reason and a remedy
  * and changes nothing. It runs on the leader; other nodes forward requests to it.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { quoteReceivedValue } from './join.ts';
@@ -28,12 +28,12 @@ export interface MembershipRequest {
 const NAME_MAX = 253;
 const PROMOTE_DEADLINE_MS = 10_000;
 
-/** Validates the body of a membership request. Faults: CLUSTER_MEMBER_REQUEST. */
+/** Validates the body of a membership request. @throws CLUSTER_MEMBER_REQUEST. */
 export function parseMembershipRequest(body: unknown): MembershipRequest {
   const given = (body ?? {}) as Partial<MembershipRequest>;
   if (!MEMBERSHIP_ACTIONS.includes(given.action as MembershipAction)) {
     const known = MEMBERSHIP_ACTIONS.join(', ');
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_MEMBER_REQUEST',
       `action ${quoteReceivedValue(given.action)} is none of ${known}`,
       'never',
@@ -41,15 +41,19 @@ export function parseMembershipRequest(body: unknown): MembershipRequest {
   }
   const isNameless = given.name === '' && given.action !== 'transfer';
   if (typeof given.name !== 'string' || given.name.length > NAME_MAX || isNameless)
-    throw new Fault('CLUSTER_MEMBER_REQUEST', `name ${quoteReceivedValue(given.name)} is not a member name`, 'never');
+    throw new KontikiError(
+      'CLUSTER_MEMBER_REQUEST',
+      `name ${quoteReceivedValue(given.name)} is not a member name`,
+      'never',
+    );
   if (given.action === 'command-version' && !/^[1-9]\d{0,5}$/.test(given.name))
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_MEMBER_REQUEST',
       `command version ${quoteReceivedValue(given.name)} is not a positive integer`,
       'never',
     );
   if (given.force !== undefined && typeof given.force !== 'boolean')
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_MEMBER_REQUEST',
       `force ${quoteReceivedValue(given.force)} is neither true nor false`,
       'never',
@@ -129,7 +133,7 @@ export async function executeMembershipRequest(
       if (name === status.self) {
         // A leader that removes itself cannot finish the remaining steps, so the next leader does all of them.
         await membership.transferLeadership();
-        throw new Fault('REPLICA_NOT_LEADER', `${name} has handed over leadership to be removed`, 'elsewhere');
+        throw new KontikiError('REPLICA_NOT_LEADER', `${name} has handed over leadership to be removed`, 'elsewhere');
       }
       await records.hold(name, false);
       await membership.remove(name, reason);
@@ -142,7 +146,7 @@ export async function executeMembershipRequest(
  * Creates the fault for removing a node that is still running. Removal is final, and an operator who names a running
  * node usually means a different node that is lost.
  */
-function stillThere(name: string): Fault {
+function stillThere(name: string): KontikiError {
   const node = nodeNameOfMember(name);
   return refused(
     `${name} runs and answers. Once removed, it is disconnected from the cluster and must rejoin. ` +
@@ -199,7 +203,7 @@ export function requireNotLeaving({ leaving }: ReplicaStatus, asked: string): vo
   const found = leaving.find((id) => id === asked || nodeNameOfMember(id) === asked);
   if (found === undefined) return;
   const message = `${found} is being removed, and is needed until the others have agreed on it; ask again in a moment`;
-  throw new Fault('CLUSTER_REMOVING', message, 'later');
+  throw new KontikiError('CLUSTER_REMOVING', message, 'later');
 }
 
 function requireMember(status: ReplicaStatus, name: string): void {
@@ -229,6 +233,6 @@ function requireQuorum(status: ReplicaStatus, next: readonly string[]): void {
   }
 }
 
-function refused(message: string): Fault {
-  return new Fault('CLUSTER_REFUSED', message, 'never');
+function refused(message: string): KontikiError {
+  return new KontikiError('CLUSTER_REFUSED', message, 'never');
 }

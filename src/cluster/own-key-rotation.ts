@@ -24,7 +24,7 @@ import {
   type Transaction,
   type TransactionCondition,
 } from '#src/base/store/command.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { decodeHexOrZeros, encodeHex } from './join.ts';
 import { nodeNameOfMember } from './member-names.ts';
 import {
@@ -81,7 +81,7 @@ export interface ClusterKeyView {
 }
 
 export interface ClusterKeyRotation {
-  /** Starts rotating the cluster key; the given trust roots are rotated afterwards. Faults: CLUSTER_ROTATING. */
+  /** Starts rotating the cluster key; the given trust roots are rotated afterwards. @throws CLUSTER_ROTATING. */
   begin(roots: readonly TrustBundleEntryName[]): Promise<void>;
   /** Advances the rotation by one step, if possible. Only the leader calls this. */
   step(): Promise<void>;
@@ -121,7 +121,7 @@ export function createClusterKeyRotation(options: {
       const [result] = await options.proposer.propose([transaction], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
       if (result?.ok === true) return true;
     }
-    throw new Fault('CLUSTER_BUSY', "others change the cluster's keys at the same time; try again", 'later');
+    throw new KontikiError('CLUSTER_BUSY', "others change the cluster's keys at the same time; try again", 'later');
   }
 
   /** Updates the stored state of the cluster key rotation, provided that it still refers to the key with this id. */
@@ -193,7 +193,7 @@ export function createClusterKeyRotation(options: {
       await change(async (view) => {
         const record = recordIn(view);
         if (record.next !== undefined)
-          throw new Fault('CLUSTER_ROTATING', 'clusterKey is already being rotated', 'never');
+          throw new KontikiError('CLUSTER_ROTATING', 'clusterKey is already being rotated', 'never');
         const next = { sinceMs: clock.wallMs(), id: '', members: [], roots: [...roots] };
         return {
           conditions: [keyUnchangedCondition(view, CLUSTER_KEY_STORE_KEY)],
@@ -241,7 +241,7 @@ function bornMs(crypto: Crypto, trust: TrustBundle): number | undefined {
   return first && rootCaCreatedAtMs(first);
 }
 
-/** Builds the conditions and operations that re-encrypt one group of records with the next key. Faults: SEAL_BROKEN. */
+/** Builds the conditions and operations that re-encrypt one group of records with the next key. @throws SEAL_BROKEN. */
 function resealed(
   { crypto, keys, next, view }: { crypto: Crypto; keys: ClusterKeyring; next: string; view: StoreView },
   { prefix, field, contextOf, guard }: EncryptedRecordGroup,
@@ -272,7 +272,7 @@ function openNow(
     try {
       return crypto.openNow(decodeHexOrZeros(key), sealed, context);
     } catch (error) {
-      if (!isFault(error, 'SEAL_BROKEN')) throw error;
+      if (!isKontikiError(error, 'SEAL_BROKEN')) throw error;
       first ??= error;
     }
   }

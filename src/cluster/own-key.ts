@@ -4,7 +4,7 @@
  * During and after a rotation a server has several keys, because a node may read data that was encrypted earlier.
  * Read next: own-key-rotation.ts (the rotation), node/credentials/own-certificates.ts (how a server fetches the next key).
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { CLUSTER_KEY_STORE_KEY } from '#src/base/store/command.ts';
@@ -73,8 +73,8 @@ export function withCurrentClusterKey<K extends ClusterKeyring>(keys: K, cluster
 }
 
 /**
- * Decrypts the trust roots with any of the server's keys, and returns them with the key that worked. Faults:
- * SEAL_BROKEN.
+ * Decrypts the trust roots with any of the server's keys, and returns them with the key that worked.
+ * @throws SEAL_BROKEN.
  */
 export async function decryptTrustWithAnyKey(
   crypto: Crypto,
@@ -89,13 +89,13 @@ export async function decryptTrustWithAnyKey(
         clusterKey,
       };
     } catch (error) {
-      if (!isFault(error, 'SEAL_BROKEN')) throw error;
+      if (!isKontikiError(error, 'SEAL_BROKEN')) throw error;
       first ??= error;
     }
   }
   throw first;
 }
 
-/** Decrypts the trust roots with any of the server's cluster keys. Faults: SEAL_BROKEN. */
+/** Decrypts the trust roots with any of the server's cluster keys. @throws SEAL_BROKEN. */
 export const decryptTrustBundle = async (crypto: Crypto, keys: ClusterKeyring, sealed: string): Promise<TrustBundle> =>
   (await decryptTrustWithAnyKey(crypto, keys, sealed)).trust;

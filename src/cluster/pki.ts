@@ -108,7 +108,7 @@ export function encryptTrustWithKey(crypto: Crypto, clusterKey: Uint8Array, trus
   return crypto.seal(clusterKey, new TextEncoder().encode(JSON.stringify(trust)), SEAL_CONTEXT);
 }
 
-/** Decrypts the trust roots with the cluster key. Faults: SEAL_BROKEN. */
+/** Decrypts the trust roots with the cluster key. @throws SEAL_BROKEN. */
 export async function decryptTrustWithKey(
   crypto: Crypto,
   clusterKey: Uint8Array,

@@ -2,7 +2,7 @@
  * Checks from their addresses whether members can reach each other. A loopback address is reachable only from its own
  * machine, so either all members are on one machine and may use loopback addresses, or none may. Pure.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 const hostOf = (address: string): string => address.slice(0, address.lastIndexOf(':'));
 
@@ -19,7 +19,7 @@ interface Move {
 
 /**
  * Rejects a loopback address that other members could not reach. A member that already has the address may keep it.
- * Faults: CLUSTER_LOOPBACK.
+ * @throws CLUSTER_LOOPBACK.
  */
 export function requireReachableMemberAddress({ name, address, addresses }: Move): void {
   if (!isLoopbackAddress(address) || addresses[name] === address) return;
@@ -29,12 +29,12 @@ export function requireReachableMemberAddress({ name, address, addresses }: Move
   const message = `'${name}' says that it is at ${address}, where the other members find themselves (${one} is at ${its})`;
   const remedy =
     'start it with --host and the address at which they reach it, or with that in the setting peer.advertise';
-  throw new Fault('CLUSTER_LOOPBACK', `${message}; ${remedy}`, 'never');
+  throw new KontikiError('CLUSTER_LOOPBACK', `${message}; ${remedy}`, 'never');
 }
 
 /**
- * Checks that a joining member and the existing members can reach each other. Faults: CLUSTER_LOOPBACK, also if the
- * existing members use loopback addresses on another machine.
+ * Checks that a joining member and the existing members can reach each other.
+ * @throws CLUSTER_LOOPBACK, also if the existing members use loopback addresses on another machine.
  */
 export function requireMutuallyReachable(move: Move): void {
   requireReachableMemberAddress(move);
@@ -44,7 +44,7 @@ export function requireMutuallyReachable(move: Move): void {
   if (other === undefined) return;
   const [one, its] = other;
   const message = `'${name}' is at ${address}, and would not find '${one}', which says that it is at ${its}`;
-  throw new Fault('CLUSTER_LOOPBACK', `${message}; start '${one}' again with --host and its address`, 'later');
+  throw new KontikiError('CLUSTER_LOOPBACK', `${message}; start '${one}' again with --host and its address`, 'later');
 }
 
 /**

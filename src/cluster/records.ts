@@ -7,7 +7,7 @@ import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/bas
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createCertificateRegistry, type ClientCertificateRegistry } from './access.ts';
 import { checkNodeStartAgainstRecord, type JoiningNode, reserveNodeNameAndRange } from './admission.ts';
 import type { NodeStartHistory } from './identity.ts';
@@ -59,7 +59,8 @@ export interface ClusterRecords {
   sealedTrust(): Promise<string>;
   /**
    * Replaces the encrypted trust roots with the result of `change`, unless they are changed concurrently. If `change`
-   * returns undefined, they stay as they are. Faults: CLUSTER_BUSY.
+   * returns undefined, they stay as they are.
+   * @throws CLUSTER_BUSY.
    */
   changeTrust(change: (sealed: string) => Promise<string | undefined>): Promise<void>;
   /** Returns the encrypted trust roots from this node's local state. */
@@ -78,14 +79,15 @@ export interface ClusterRecords {
    */
   nextMember(name: string, members: Pick<ReplicaStatus, 'voters' | 'learners' | 'removed'>): Promise<string>;
   /**
-   * Reserves the name and a free Pod range. A data directory that joins again gets its old range. Faults:
-   * CLUSTER_NAME_TAKEN, CLUSTER_FULL.
+   * Reserves the name and a free Pod range. A data directory that joins again gets its old range.
+   * @throws CLUSTER_NAME_TAKEN, CLUSTER_FULL.
    */
   admit(joiner: JoiningNode, podRanges: number): Promise<NodeRecord>;
   /** Releases the name of a node that was admitted but is not a Raft member. Returns false if the name is unknown. */
   release(name: string): Promise<boolean>;
   /**
-   * Records a start of the node's process, with its addresses and zone. Faults: CLUSTER_OLD_COPY if the cluster has
+   * Records a start of the node's process, with its addresses and zone.
+   * @throws CLUSTER_OLD_COPY if the cluster has
    * seen a later start of this directory; CLUSTER_NAME_TAKEN if the name belongs to another directory.
    */
   registerStart(
@@ -158,7 +160,7 @@ export function createClusterRecords(options: {
       );
       if (result?.ok) return;
     }
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_BUSY',
       `${CLUSTER_RECORD_ATTEMPTS_MAX} others changed ${key} meanwhile; try again`,
       'later',
@@ -169,7 +171,7 @@ export function createClusterRecords(options: {
     async cluster() {
       const record = getClusterRecord<ClusterRecord>(await confirm(), CLUSTER_RECORD_KEY);
       if (!record)
-        throw new Fault(
+        throw new KontikiError(
           'CLUSTER_UNFINISHED',
           'this cluster never finished bootstrapping; start its first node again',
           'later',
@@ -178,14 +180,14 @@ export function createClusterRecords(options: {
     },
     async sealedTrust() {
       const record = getClusterRecord<{ sealed: string }>(await confirm(), TRUST_RECORD_KEY);
-      if (!record) throw new Fault('CLUSTER_UNFINISHED', 'the trust roots are not in the store yet', 'later');
+      if (!record) throw new KontikiError('CLUSTER_UNFINISHED', 'the trust roots are not in the store yet', 'later');
       return record.sealed;
     },
     async changeTrust(change) {
       for (let attempt = 0; attempt < CLUSTER_RECORD_ATTEMPTS_MAX; attempt += 1) {
         const view = await confirm();
         const record = getClusterRecord<{ sealed: string }>(view, TRUST_RECORD_KEY);
-        if (!record) throw new Fault('CLUSTER_UNFINISHED', 'the trust roots are not in the store yet', 'later');
+        if (!record) throw new KontikiError('CLUSTER_UNFINISHED', 'the trust roots are not in the store yet', 'later');
         const sealed = await change(record.sealed);
         if (sealed === undefined) return;
         const transaction = {
@@ -195,7 +197,7 @@ export function createClusterRecords(options: {
         const [result] = await options.proposer.propose([transaction], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
         if (result?.ok) return;
       }
-      throw new Fault('CLUSTER_BUSY', 'others change the trust roots at the same time; try again', 'later');
+      throw new KontikiError('CLUSTER_BUSY', 'others change the trust roots at the same time; try again', 'later');
     },
     async report(node, report) {
       const operations = [putClusterRecord(CERTIFICATE_REPORT_KEY_PREFIX + node, report)];
@@ -258,7 +260,8 @@ export function createClusterRecords(options: {
     },
     async resetStoreReserve(name) {
       await rewrite<NodeRecord>(NODE_RECORD_KEY_PREFIX + name, (known) => {
-        if (known === undefined) throw new Fault('CLUSTER_BUSY', `${name} has left the cluster meanwhile`, 'later');
+        if (known === undefined)
+          throw new KontikiError('CLUSTER_BUSY', `${name} has left the cluster meanwhile`, 'later');
         const { storedBytes } = options.reader.local();
         if (known.store === undefined || storedBytes > known.store.quotaBytes) return known;
         return { ...known, store: { ...known.store, foundBytes: storedBytes } };

@@ -22,8 +22,8 @@ export interface CsrToSign {
 }
 
 /**
- * Creates the signer. It decrypts the private key for each request, because requests are rare. Faults:
- * CLUSTER_UNFINISHED, SEAL_BROKEN, CERTIFICATE_INVALID.
+ * Creates the signer. It decrypts the private key for each request, because requests are rare.
+ * @throws CLUSTER_UNFINISHED, SEAL_BROKEN, CERTIFICATE_INVALID.
  */
 export function createCsrSigner(options: {
   crypto: Crypto;
@@ -37,8 +37,8 @@ export function createCsrSigner(options: {
 }
 
 /**
- * Signs a request, or returns undefined if it names an unknown signer. Faults: CERTIFICATE_INVALID, and those of
- * `openTrust`.
+ * Signs a request, or returns undefined if it names an unknown signer.
+ * @throws CERTIFICATE_INVALID, and those of `openTrust`.
  */
 export async function signCsrWithTrustRoot(
   crypto: Crypto,

@@ -6,7 +6,7 @@
  * Read next: rotator.ts (carries out the steps).
  */
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { hasExpiredOnTrustedClock, isPeriodicWorkDue, type ClockReading } from '#src/base/stored-time.ts';
 import { sha256HexOfText } from './join.ts';
 import {
@@ -65,7 +65,7 @@ export interface CaRotationInputs extends ClockReading {
 
 export const caCommonNameOf = (crypto: Crypto, pem: string): string => crypto.describeCertificate(pem).commonName;
 
-/** Starts a rotation by generating the next root or key. Faults: CLUSTER_ROTATING. */
+/** Starts a rotation by generating the next root or key. @throws CLUSTER_ROTATING. */
 export async function beginCaRotation(
   crypto: Crypto,
   trust: TrustBundle,
@@ -75,7 +75,7 @@ export async function beginCaRotation(
   const running = trust.rotations?.[name];
   if (running !== undefined) {
     const former = running.state === 'signing' ? `; finish it first: 'kontiki certs rotate ${name} --finish'` : '';
-    throw new Fault('CLUSTER_ROTATING', `${name} is already being rotated${former}`, 'never');
+    throw new KontikiError('CLUSTER_ROTATING', `${name} is already being rotated${former}`, 'never');
   }
   const started = { state: 'spreading', sinceMs: nowMs } as const;
   const rotations =

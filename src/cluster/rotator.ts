@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { isCertificateInUse } from './access.ts';
 import type { NodeKeys } from './identity.ts';
 import { decodeHexOrZeros, encodeHex } from './join.ts';
@@ -91,11 +91,12 @@ export interface TrustRotator {
   start(): void;
   stop(): void;
   view(): Promise<CertificatesView>;
-  /** Starts rotating these roots. With `ownKey`, the cluster key is rotated first. Faults: CLUSTER_ROTATING. */
+  /** Starts rotating these roots. With `ownKey`, the cluster key is rotated first. @throws CLUSTER_ROTATING. */
   rotate(names: readonly TrustBundleEntryName[], ownKey?: boolean): Promise<void>;
   /**
    * Distrusts the former roots without waiting for kubeconfigs to be replaced. With `isStolen`, all nodes also close
-   * their connections (compromise.ts). Faults: CLUSTER_ROTATING.
+   * their connections (compromise.ts).
+   * @throws CLUSTER_ROTATING.
    */
   finish(names: readonly TrustBundleEntryName[], isStolen?: boolean): Promise<void>;
 }
@@ -243,7 +244,7 @@ export function createTrustRotator(options: {
         );
         const early = left.filter((name) => name !== 'serviceAccount' && trust.rotations?.[name]?.state !== 'signing');
         if (left.length === 0 || early.length > 0)
-          throw new Fault(
+          throw new KontikiError(
             'CLUSTER_ROTATING',
             `nothing of ${(left.length === 0 ? names : early).join(', ')} is left to finish: no old root is trusted`,
             'never',
@@ -254,7 +255,7 @@ export function createTrustRotator(options: {
         for (const name of left) {
           const ready = name === 'serviceAccount' ? undefined : nextCaRotationStep(crypto, next, name, known);
           if (ready !== undefined && 'waitsFor' in ready)
-            throw new Fault(
+            throw new KontikiError(
               'CLUSTER_ROTATING',
               `${name}: the old root is still needed by ${ready.waitsFor.join(', ')}; start that node, or remove it`,
               'never',

@@ -8,7 +8,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { nodeNameOfMember } from './member-names.ts';

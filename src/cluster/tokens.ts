@@ -5,7 +5,7 @@
  * Read next: join.ts (the token format), cluster.ts (a join).
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { hasExpiredOnTrustedClock, watchClockJumps } from '#src/base/stored-time.ts';
@@ -64,10 +64,10 @@ interface Joiner {
 }
 
 export interface JoinTokenRegistry {
-  /** Allows joins with the secret that has this hash. Removes tokens that have expired. Faults: CLUSTER_TOKENS. */
+  /** Allows joins with the secret that has this hash. Removes tokens that have expired. @throws CLUSTER_TOKENS. */
   allow(hash: string, terms: JoinTokenTerms, nowMs: number): Promise<JoinTokenView>;
   list(): Promise<JoinTokenView[]>;
-  /** Revokes the token with this id. Faults: CLUSTER_TOKEN_UNKNOWN. */
+  /** Revokes the token with this id. @throws CLUSTER_TOKEN_UNKNOWN. */
   withdraw(id: string): Promise<void>;
   /** Records that this node has the token in its data directory. Does nothing for an unknown token. */
   noteHolder(hash: string, node: string): Promise<void>;
@@ -77,8 +77,8 @@ export interface JoinTokenRegistry {
   isGood(hash: string, nowMs: number): Promise<boolean>;
   isForAgentsOnly(hash: string): Promise<boolean>;
   /**
-   * Checks a joining node's token. A single-use token is marked as used, in which case the result is true. Faults:
-   * CLUSTER_TOKEN.
+   * Checks a joining node's token. A single-use token is marked as used, in which case the result is true.
+   * @throws CLUSTER_TOKEN.
    */
   use(hash: string, joiner: Joiner, nowMs: number): Promise<boolean>;
   /** Makes a single-use token available again after the join was rejected. */
@@ -109,7 +109,7 @@ export function createJoinTokenRegistry(options: {
       if (present !== undefined) return viewOf(present);
       if (known.length - expired.length >= JOIN_TOKENS_MAX) {
         const message = `the cluster has ${JOIN_TOKENS_MAX} join tokens already; withdraw one ('kontiki token list' shows them)`;
-        throw new Fault('CLUSTER_TOKENS', message, 'never');
+        throw new KontikiError('CLUSTER_TOKENS', message, 'never');
       }
       await write([...expired.map((one) => removal(one.hash)), putClusterRecord(JOIN_TOKEN_KEY_PREFIX + hash, terms)]);
       return viewOf({ hash, record: terms });
@@ -119,7 +119,7 @@ export function createJoinTokenRegistry(options: {
       const found = tokensIn(await confirm()).filter(({ hash }) => id.length >= ID_DIGITS && hash.startsWith(id));
       if (found.length === 0) {
         const message = `no join token has the id '${id.slice(0, 64)}'; 'kontiki token list' shows them`;
-        throw new Fault('CLUSTER_TOKEN_UNKNOWN', message, 'never');
+        throw new KontikiError('CLUSTER_TOKEN_UNKNOWN', message, 'never');
       }
       await write(found.map(({ hash }) => removal(hash)));
     },
@@ -166,7 +166,7 @@ export function createJoinTokenRegistry(options: {
         const [result] = await proposer.propose([transaction], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
         if (result?.ok) return true;
       }
-      throw new Fault('CLUSTER_BUSY', 'others use this join token at the same time; try again', 'later');
+      throw new KontikiError('CLUSTER_BUSY', 'others use this join token at the same time; try again', 'later');
     },
     async giveBack(hash, { incarnation }) {
       const view = await confirm();
@@ -189,8 +189,12 @@ function tokenIn(view: StoreView, hash: string): { key: string; record: TokenRec
   return { key, record: getClusterRecord<TokenRecord>(view, key) };
 }
 
-const refused = (why: string): Fault =>
-  new Fault('CLUSTER_TOKEN', `${why}; 'kontiki token create' on a node of the cluster creates a new one`, 'never');
+const refused = (why: string): KontikiError =>
+  new KontikiError(
+    'CLUSTER_TOKEN',
+    `${why}; 'kontiki token create' on a node of the cluster creates a new one`,
+    'never',
+  );
 const timeOf = (ms = 0): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 const hasExpired = ({ expiresMs }: TokenRecord, nowMs: number): boolean =>
   expiresMs !== undefined && expiresMs <= nowMs;
@@ -229,7 +233,7 @@ function viewOf({ hash, record: { createdMs, expiresMs, isOnce, usedByName } }: 
   };
 }
 
-/** Reads the body of a request for a token. `lifeSeconds` 0 means no expiry. Faults: CLUSTER_REQUEST. */
+/** Reads the body of a request for a token. `lifeSeconds` 0 means no expiry. @throws CLUSTER_REQUEST. */
 export function parseJoinTokenTerms(body: unknown, nowMs: number): JoinTokenTerms {
   const {
     lifeSeconds = JOIN_TOKEN_DEFAULT_LIFE_MS / 1000,
@@ -241,11 +245,11 @@ export function parseJoinTokenTerms(body: unknown, nowMs: number): JoinTokenTerm
     role?: unknown;
   };
   if (role !== 'server' && role !== 'agent')
-    throw new Fault('CLUSTER_REQUEST', 'role must be server or agent', 'never');
-  if (typeof once !== 'boolean') throw new Fault('CLUSTER_REQUEST', 'once must be true or false', 'never');
+    throw new KontikiError('CLUSTER_REQUEST', 'role must be server or agent', 'never');
+  if (typeof once !== 'boolean') throw new KontikiError('CLUSTER_REQUEST', 'once must be true or false', 'never');
   if (typeof lifeSeconds !== 'number' || !(lifeSeconds >= 0 && lifeSeconds * 1000 <= LIFE_MS_MAX)) {
     const message = `lifeSeconds must be a number from 0 (for ever) to ${LIFE_MS_MAX / 1000}`;
-    throw new Fault('CLUSTER_REQUEST', message, 'never');
+    throw new KontikiError('CLUSTER_REQUEST', message, 'never');
   }
   const createdMs = Math.round(nowMs);
   return {

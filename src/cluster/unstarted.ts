@@ -3,7 +3,7 @@
  * name stays taken, so the leader removes it after a while. No other member is ever removed for being unresponsive
  * (docs/reference/nodes.md).
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

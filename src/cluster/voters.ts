@@ -7,7 +7,7 @@
  * neither lose acknowledged writes nor leave the cluster stuck halfway (Raft §6).
  */
 import { formatHumanDuration } from '#src/api/human-duration.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';

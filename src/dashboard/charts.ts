@@ -5,7 +5,7 @@
  *   GET /ui/api/chart?repository=NAME&chart=NAME&version=VERSION: the archive of one version
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { sha256 } from '#src/base/sha256.ts';

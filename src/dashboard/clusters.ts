@@ -10,7 +10,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Http, HttpHeaders, HttpOpenOptions, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { parseYamlBody } from '#src/server/apiserver/body.ts';

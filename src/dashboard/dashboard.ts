@@ -28,7 +28,7 @@
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { PODS } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -66,7 +66,7 @@ export interface DashboardAsset {
 
 /** The files of the built page. After a change of the page's sources the first request may wait for the build. */
 export interface DashboardAssets {
-  /** Returns undefined if there is no such file. Faults: DASHBOARD_UNBUILT. */
+  /** Returns undefined if there is no such file. @throws DASHBOARD_UNBUILT. */
   read(name: string, options: { brotli: boolean }): Promise<DashboardAsset | undefined>;
 }
 

@@ -9,7 +9,7 @@
  * other site can make the browser send.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';

@@ -25,7 +25,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Http, HttpRequest, HttpServer, HttpServerIdentity, HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { DASHBOARD_SERVER_IDENTITY } from '#src/health/server-identity.ts';
 import type { PortForwardTicket } from './answers.ts';
 import { isDashboardCookie } from '#src/base/dashboard-cookies.ts';

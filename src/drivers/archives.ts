@@ -3,7 +3,7 @@
  * times and links are preserved.
  */
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Archives } from '#src/base/ports/volumes.ts';
 
 const ERROR_LENGTH_MAX = 64 * 1024;
@@ -39,7 +39,7 @@ export const TAR_ARCHIVES: Archives = {
 function start(
   program: string,
   args: string[],
-): { child: ChildProcessWithoutNullStreams; failure: Promise<Fault | undefined> } {
+): { child: ChildProcessWithoutNullStreams; failure: Promise<KontikiError | undefined> } {
   const child = spawn(program, args, { env: { PATH: process.env['PATH'], LC_ALL: 'C' } });
   let lines: string[] = [];
   let rest = '';
@@ -50,8 +50,9 @@ function start(
     hasChanged ||= all.some((line) => CHANGED.test(line));
     lines = [...lines, ...all.filter((line) => !CHANGED.test(line))].slice(0, 3);
   });
-  const faultOf = (why: string): Fault => new Fault('RUNTIME_VOLUME', `${program} failed: ${why}`, 'later');
-  const failure = new Promise<Fault | undefined>((resolve) => {
+  const faultOf = (why: string): KontikiError =>
+    new KontikiError('RUNTIME_VOLUME', `${program} failed: ${why}`, 'later');
+  const failure = new Promise<KontikiError | undefined>((resolve) => {
     child.on('error', (error) => resolve(faultOf(error.message)));
     child.on('close', (code, signal) => {
       const isGood = code === 0 || (code === 1 && hasChanged && lines.length === 0);

@@ -25,7 +25,7 @@ import {
 import { dirname, join } from 'node:path';
 import type { ContainerLog, ContainerLogs } from '#src/base/ports/runtime.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { unrefClock } from './clock.ts';
 import { ROTATED } from '#src/base/rotate-log.js';

@@ -6,7 +6,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { fullImageName, imageRepositoryOf } from '#src/base/image-reference.ts';
 import type { ImagePullCredentialSource, ImageVerification, RegistryCredentials } from '#src/base/ports/runtime.ts';
 
@@ -35,8 +35,8 @@ export interface ImageAccessControl {
   /**
    * Runs `pull`, and records who may use the image: holders of the credentials that the registry accepted, or everyone
    * if none were needed. During the pull, and after a crash in it, every use is checked. `before` is the id of the
-   * image that previously had the name; an image that the machine's owner loaded stays open to all. Faults:
-   * RUNTIME_IMAGE_PULL if the record cannot be written.
+   * image that previously had the name; an image that the machine's owner loaded stays open to all.
+   * @throws RUNTIME_IMAGE_PULL if the record cannot be written.
    */
   whilePulling<T extends { imageId: string; login: RegistryCredentials | undefined }>(
     image: string,
@@ -127,7 +127,7 @@ export function createImageAccessControl(
     try {
       save();
     } catch (error) {
-      throw new Fault('RUNTIME_IMAGE_PULL', `cannot write ${file}: ${errorMessageOf(error)}`, 'later', error);
+      throw new KontikiError('RUNTIME_IMAGE_PULL', `cannot write ${file}: ${errorMessageOf(error)}`, 'later', error);
     }
   };
 

@@ -2,7 +2,7 @@
  * Applies image pull policies, in the same way for all engines: who may use a present image, which credentials are
  * tried, and what is recorded.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { classifyImagePullFailure, fullImageName } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type {
@@ -27,10 +27,10 @@ export interface ImageSource<Found extends EnsuredImage> {
    * the API gives to every untagged image.
    */
   originOf?: ((image: string) => ImageOrigin) | undefined;
-  /** Pulls an image with the given credentials, or anonymously if they are undefined. Faults: RUNTIME_IMAGE_PULL. */
+  /** Pulls an image with the given credentials, or anonymously if they are undefined. @throws RUNTIME_IMAGE_PULL. */
   pull(image: string, login: RegistryCredentials | undefined): Promise<void>;
   list: Runtime['listImages'];
-  /** Loads an archive and returns the names of its images. Faults: RUNTIME_IMAGE_LOAD. */
+  /** Loads an archive and returns the names of its images. @throws RUNTIME_IMAGE_LOAD. */
   load(archive: AsyncIterable<Uint8Array>): Promise<string[]>;
 }
 
@@ -64,7 +64,7 @@ export function createImagePuller<Found extends EnsuredImage>(
         await source.pull(image, login);
         return login === undefined ? -1 : at;
       } catch (error) {
-        if (!isFault(error, 'RUNTIME_IMAGE_PULL')) throw error;
+        if (!isKontikiError(error, 'RUNTIME_IMAGE_PULL')) throw error;
         failures.push(error);
         if (login !== undefined)
           log.debug('failed to pull an image with one of the registry credentials', {
@@ -128,7 +128,7 @@ export function createImagePuller<Found extends EnsuredImage>(
     const { found } = await access.whilePulling(image, before, async () => {
       const login = credentials[await pullOnce(image, credentials)];
       const got = await source.findLocal(image);
-      if (!got) throw new Fault('RUNTIME_IMAGE_PULL', `image '${image}' was pulled and is not there`, 'later');
+      if (!got) throw new KontikiError('RUNTIME_IMAGE_PULL', `image '${image}' was pulled and is not there`, 'later');
       return { found: got, imageId: got.imageId, login };
     });
     noteArrival(image, before, found.imageId);
@@ -144,13 +144,13 @@ export function createImagePuller<Found extends EnsuredImage>(
     const mayUse = ({ imageId }: Found): boolean => access.mayUse({ imageId, image, isLoaded }, credentials);
     if (present && (policy !== 'Always' || origin === 'built') && mayUse(present)) return { ...present, pulled: false };
     if (policy === 'Never' && present)
-      throw new Fault(
+      throw new KontikiError(
         'RUNTIME_IMAGE_PRIVATE',
         `image '${image}' is here for Pods with a login that its registry has taken, and this one has none`,
         'never',
       );
     if (policy === 'Never')
-      throw new Fault(
+      throw new KontikiError(
         'RUNTIME_IMAGE_NEVER_PULL',
         `image '${image}' is not on this machine and its pull policy is Never`,
         'never',
@@ -159,7 +159,7 @@ export function createImagePuller<Found extends EnsuredImage>(
       return await pullAndRecord(image, credentials, present?.imageId);
     } catch (error) {
       // No registry gives the image, and this node has not pulled it, so the user has built it.
-      const isBuilt = origin === 'unknown' && isFault(error, 'RUNTIME_IMAGE_PULL') && !pulled.has(image);
+      const isBuilt = origin === 'unknown' && isKontikiError(error, 'RUNTIME_IMAGE_PULL') && !pulled.has(image);
       if (present && isBuilt && mayUse(present)) return { ...present, pulled: false };
       throw error;
     }
@@ -182,7 +182,7 @@ export function createImagePuller<Found extends EnsuredImage>(
         const loaded = await loadArchive(archive, choose);
         const found = await source.findLocal(image);
         if (!found)
-          throw new Fault('RUNTIME_IMAGE_LOAD', `'${image}' was not in it, but ${loaded.join(', ')}`, 'never');
+          throw new KontikiError('RUNTIME_IMAGE_LOAD', `'${image}' was not in it, but ${loaded.join(', ')}`, 'never');
         return { names: loaded, imageId: found.imageId, login };
       });
       return names;

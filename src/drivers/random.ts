@@ -1,6 +1,6 @@
 /** Implements the Random port with the operating system's randomness. Imports: ports, base. */
 import { randomFillSync, randomInt, randomUUID } from 'node:crypto';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Random } from '#src/base/ports/random.ts';
 
 /**

@@ -9,7 +9,7 @@ import { dirname, join, resolve } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ImageVerification, ProcessConfinement } from '#src/base/ports/runtime.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { HOST_FILE_ACCESS, processConfinementOf, WITHOUT_ENGINE } from '#src/base/process-runtime.ts';
 import type { HostPortRules } from './dataplane/host-port-rules.ts';
 import type { ContainerEngine } from './engines/pod-files.ts';
@@ -89,8 +89,8 @@ function keep(path: string, value: string): void {
 }
 
 /**
- * Chooses and creates the runtime of a starting node. Faults: RUNTIME_UNAVAILABLE or RUNTIME_PERMISSION if Docker was
- * explicitly requested.
+ * Chooses and creates the runtime of a starting node.
+ * @throws RUNTIME_UNAVAILABLE or RUNTIME_PERMISSION if Docker was explicitly requested.
  */
 export async function chooseRuntime(choice: RuntimeChoice): Promise<ContainerEngine> {
   const log = choice.log.scope('runtime');
@@ -127,7 +127,7 @@ async function makeRuntime(
     return { kind: 'docker', runtime: await dockerRuntime(choice, { log, isKept }) };
   } catch (error) {
     // A bug in this program must not be mistaken for a machine without an engine.
-    if (choice.wanted === 'docker' || !isFault(error)) throw error;
+    if (choice.wanted === 'docker' || !isKontikiError(error)) throw error;
     log.info('Docker is unavailable; running containers as host processes', { error: errorMessageOf(error) });
   }
   return await confinedProcesses(choice, log);
@@ -154,14 +154,14 @@ async function containerdRuntime(
   log: Log,
 ): Promise<ContainerEngine> {
   if (process.getuid?.() !== 0)
-    throw new Fault('RUNTIME_PERMISSION', 'runtime: containerd needs root; use docker or process', 'never');
+    throw new KontikiError('RUNTIME_PERMISSION', 'runtime: containerd needs root; use docker or process', 'never');
   const { connectCri } = await import('./cri/client.ts');
   const { createCriRuntime } = await import('./cri/cri.ts');
   const { prepareCriEngine } = await import('./cri/prepare.ts');
   const engine = connectCri();
   const facts = await prepareCriEngine(engine, log);
   if (facts.network === 'netns' && !routed)
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_UNSUPPORTED',
       'containerd has no network for Pods, and Kontiki cannot make one here: install ip, nft and nsenter, or a CNI plug-in',
       'never',

@@ -23,7 +23,7 @@ import type {
   Transport,
   TransportLink,
 } from '#src/base/ports/transport.ts';
-import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { concatIntoPooledBuffer } from './system/buffers.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 5000;
@@ -234,13 +234,18 @@ async function listen(options: Parameters<Transport['listen']>[0]): Promise<Link
       const where = `${options.host}:${options.port}`;
       reject(
         error.code === 'EADDRINUSE'
-          ? new Fault(
+          ? new KontikiError(
               'NETWORK_ADDRESS_IN_USE',
               `peer address ${where} is in use by another process; stop it, or change peer.port`,
               'never',
               error,
             )
-          : new Fault('NETWORK_LISTEN', `cannot listen on peer address ${where}: ${error.message}`, 'never', error),
+          : new KontikiError(
+              'NETWORK_LISTEN',
+              `cannot listen on peer address ${where}: ${error.message}`,
+              'never',
+              error,
+            ),
       );
     });
     server.listen({ host: options.host, port: options.port, exclusive: true }, () => resolve());
@@ -256,20 +261,20 @@ async function listen(options: Parameters<Transport['listen']>[0]): Promise<Link
   };
 }
 
-function connectFault(address: string, error: NodeJS.ErrnoException): Fault {
+function connectError(address: string, error: NodeJS.ErrnoException): KontikiError {
   const code = error.code ?? '';
   if (code === 'ETIMEDOUT' || error.message.includes('timed out'))
-    return new Fault('NETWORK_TIMEOUT', `${address} did not answer in time`, 'later', error);
+    return new KontikiError('NETWORK_TIMEOUT', `${address} did not answer in time`, 'later', error);
   if (code.includes('CERT') || code.includes('SSL') || code.includes('TLS') || code.includes('VERIFY')) {
     const advice = /not yet valid|expired/.test(error.message) ? '; check the clocks of both machines' : '';
-    return new Fault(
+    return new KontikiError(
       'NETWORK_CERTIFICATE',
       `${address} and this node do not trust each other's certificates (${errorMessageOf(error)})${advice}`,
       'later',
       error,
     );
   }
-  return new Fault('NETWORK_UNREACHABLE', `${address}: ${errorMessageOf(error)}`, 'later', error);
+  return new KontikiError('NETWORK_UNREACHABLE', `${address}: ${errorMessageOf(error)}`, 'later', error);
 }
 
 function connect(options: Parameters<Transport['connect']>[0]): Promise<TransportLink> {
@@ -292,7 +297,7 @@ function connect(options: Parameters<Transport['connect']>[0]): Promise<Transpor
       tls = response.socket as TLSSocket;
       tls.setNoDelay(true);
     });
-    const failed = (error: Error): void => reject(connectFault(address, error));
+    const failed = (error: Error): void => reject(connectError(address, error));
     socket.once('error', failed);
     socket.once('open', () => {
       socket.off('error', failed);
@@ -302,7 +307,7 @@ function connect(options: Parameters<Transport['connect']>[0]): Promise<Transpor
         socket.on('error', () => undefined); // Errors are ignored, because the socket is being closed for having the wrong name.
         socket.terminate();
         reject(
-          new Fault(
+          new KontikiError(
             'NETWORK_CERTIFICATE',
             `${address} is node '${peer.commonName}', not '${options.expectedCommonName}'`,
             'later',

@@ -9,7 +9,7 @@
  */
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { VOLUME_EXTENT_BYTES_MAX, type VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { type ByteFrame, byteFrameHead, createByteFrameParser } from './byte-frames.ts';
@@ -26,8 +26,8 @@ const ALIVE = -3;
 const LOST = 0.5;
 
 /**
- * Sends a request and yields the pieces of the response. Faults: those of the peer, and VOLUME_LINK if the connection
- * closes before the response is complete.
+ * Sends a request and yields the pieces of the response.
+ * @throws those of the peer, and VOLUME_LINK if the connection closes before the response is complete.
  */
 export async function* requestVolumeContent(
   socket: Duplex,
@@ -43,12 +43,12 @@ export async function* requestVolumeContent(
     await send(socket, RESULT, jsonOf({}));
   })().catch((error: unknown) => {
     failure = error;
-    if (!isFault(error, 'VOLUME_LINK')) socket.destroy();
+    if (!isKontikiError(error, 'VOLUME_LINK')) socket.destroy();
   });
   try {
     return yield* piecesIn(framesIn(socket));
   } catch (error) {
-    throw isFault(error, 'VOLUME_LINK') ? (failure ?? error) : error;
+    throw isKontikiError(error, 'VOLUME_LINK') ? (failure ?? error) : error;
   } finally {
     socket.destroy();
   }
@@ -67,7 +67,7 @@ export async function serveVolumeContentRequest(socket: Duplex, answerer: Volume
     for (; next.done !== true; next = await pieces.next()) await sendPiece(socket, next.value);
     await send(socket, RESULT, jsonOf({ result: next.value }));
   } catch (error) {
-    const { code, retry } = error instanceof Fault ? error : { code: 'VOLUME_FAILED', retry: 'later' };
+    const { code, retry } = error instanceof KontikiError ? error : { code: 'VOLUME_FAILED', retry: 'later' };
     await send(socket, FAULT, jsonOf({ code, retry, message: errorMessageOf(error) })).catch(() => undefined);
   } finally {
     await pieces?.return(undefined).catch(() => undefined);
@@ -94,7 +94,7 @@ const sendPiece = (socket: Duplex, { offset, bytes, isLost, release }: VolumeExt
   send(socket, isLost ? offset + LOST : offset, bytes, socket instanceof Socket ? release : undefined);
 
 async function send(socket: Duplex, offset: number, bytes: Uint8Array, sent?: () => void): Promise<void> {
-  if (socket.destroyed) throw new Fault('VOLUME_LINK', 'the connection has ended', 'later');
+  if (socket.destroyed) throw new KontikiError('VOLUME_LINK', 'the connection has ended', 'later');
   // The scattered pages of a database would each cost a system call, here and at the peer.
   if (socket.writableCorked === 0) {
     socket.cork();
@@ -127,13 +127,13 @@ async function* piecesIn(frames: AsyncGenerator<ByteFrame, void, void>): AsyncGe
     const parsed = JSON.parse(bytes.toString()) as {
       result?: unknown;
       code: string;
-      retry: Fault['retry'];
+      retry: KontikiError['retry'];
       message: string;
     };
-    if (offset === FAULT) throw new Fault(parsed.code, parsed.message, parsed.retry);
+    if (offset === FAULT) throw new KontikiError(parsed.code, parsed.message, parsed.retry);
     return parsed.result;
   }
-  throw new Fault('VOLUME_LINK', 'the connection ended before all had come', 'later');
+  throw new KontikiError('VOLUME_LINK', 'the connection ended before all had come', 'later');
 }
 
 async function* framesIn(socket: Duplex): AsyncGenerator<ByteFrame, void, void> {
@@ -148,8 +148,8 @@ async function* framesIn(socket: Duplex): AsyncGenerator<ByteFrame, void, void> 
       silence.refresh();
     }
   } catch (error) {
-    if (error instanceof Fault) throw error;
-    throw new Fault('VOLUME_LINK', `the connection ended: ${errorMessageOf(error)}`, 'later', error);
+    if (error instanceof KontikiError) throw error;
+    throw new KontikiError('VOLUME_LINK', `the connection ended: ${errorMessageOf(error)}`, 'later', error);
   } finally {
     clearTimeout(silence);
   }
@@ -157,5 +157,9 @@ async function* framesIn(socket: Duplex): AsyncGenerator<ByteFrame, void, void> 
 
 function checkFrameLength(length: number): void {
   if (length <= VOLUME_EXTENT_BYTES_MAX) return;
-  throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes; at most ${VOLUME_EXTENT_BYTES_MAX} are taken`, 'never');
+  throw new KontikiError(
+    'VOLUME_FRAME',
+    `a piece has ${length} bytes; at most ${VOLUME_EXTENT_BYTES_MAX} are taken`,
+    'never',
+  );
 }

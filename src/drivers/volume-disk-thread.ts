@@ -6,7 +6,7 @@
  */
 import { getSystemErrorName } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { SystemError } from '#src/base/ports/volume-disk.ts';
 import { type ForeignFunction, loadFfi } from './system/ffi.ts';
 

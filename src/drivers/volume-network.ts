@@ -2,7 +2,7 @@
 import { chmod, rm } from 'node:fs/promises';
 import { createServer as createLocalServer, type Socket } from 'node:net';
 import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { freeBuffer } from '#src/base/free-buffer.ts';
 import type { VolumeConnection, VolumeNetwork, VolumePeerAddress } from '#src/base/ports/volume-network.ts';
 import { shortenSocketPath } from './plugins/socket-path.ts';
@@ -142,7 +142,7 @@ async function listenAt(path: string, accept: (socket: Socket) => void): Promise
   return () => void server.close();
 }
 
-/** Opens a connection for one content request. Faults: VOLUME_LINK. */
+/** Opens a connection for one content request. @throws VOLUME_LINK. */
 async function dial(to: VolumePeerAddress): Promise<TLSSocket> {
   const socket = connect({ ...optionsFor(to), ALPNProtocols: [PIECES], timeout: CONNECT_MS });
   try {
@@ -154,7 +154,7 @@ async function dial(to: VolumePeerAddress): Promise<TLSSocket> {
   } catch (error) {
     socket.destroy();
     const message = `${to.node} cannot be asked for the content of volumes: ${errorMessageOf(error)}`;
-    throw new Fault('VOLUME_LINK', message, 'later');
+    throw new KontikiError('VOLUME_LINK', message, 'later');
   }
   socket.setTimeout(0);
   return socket;
@@ -170,7 +170,7 @@ function optionsFor({ node, address, certificates }: VolumePeerAddress): Connect
     checkServerIdentity: (_, { subject }) =>
       nodeIn(subject) === node
         ? undefined
-        : new Fault('VOLUME_PEER', `${address} is node '${String(subject.CN)}', not '${node}'`, 'later'),
+        : new KontikiError('VOLUME_PEER', `${address} is node '${String(subject.CN)}', not '${node}'`, 'later'),
   };
 }
 

@@ -18,7 +18,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { VolumeProcess } from '#src/base/ports/volume-process.ts';
 import { BUSY_V8_FLAGS } from './companions.ts';
 import { endPodLeases } from './pod-fence/pod-fence.ts';
@@ -75,7 +75,11 @@ export function createVolumeProcess(directory: string, id: string, host?: string
     async *exchange(asked, given) {
       const socket = await dial(join(folder, 'pieces.sock'));
       if (socket === undefined)
-        throw new Fault('VOLUME_PROCESS', 'the process that carries the volumes of this node does not run', 'later');
+        throw new KontikiError(
+          'VOLUME_PROCESS',
+          'the process that carries the volumes of this node does not run',
+          'later',
+        );
       return yield* requestVolumeContent(socket, asked, given);
     },
     program: { id, command },
@@ -92,16 +96,24 @@ export function createVolumeProcess(directory: string, id: string, host?: string
         const [pid] = findVolumeProcessIds(directory);
         if (pid === undefined) break;
         if (performance.now() > endMs)
-          throw new Fault('VOLUME_PROCESS', `the process ${pid}, which carries volumes, does not answer`, 'later');
+          throw new KontikiError(
+            'VOLUME_PROCESS',
+            `the process ${pid}, which carries volumes, does not answer`,
+            'later',
+          );
         await sleep(POLL_MS);
       }
       if (socket === undefined) {
         const { ended } = start();
         for (const endMs = performance.now() + START_MS; socket === undefined; socket = await dial(socketPath)) {
           const why = ended();
-          if (why !== undefined) throw new Fault('VOLUME_PROCESS', why, 'later');
+          if (why !== undefined) throw new KontikiError('VOLUME_PROCESS', why, 'later');
           if (performance.now() > endMs)
-            throw new Fault('VOLUME_PROCESS', `the process for volumes did not start in ${START_MS / 1000} s`, 'later');
+            throw new KontikiError(
+              'VOLUME_PROCESS',
+              `the process for volumes did not start in ${START_MS / 1000} s`,
+              'later',
+            );
           await sleep(POLL_MS);
         }
       }
@@ -168,7 +180,7 @@ export async function stopVolumeProcess(directory: string, graceMs = START_MS): 
   const killMs = performance.now() + graceMs;
   for (let pids = findVolumeProcessIds(directory); pids.length > 0; pids = findVolumeProcessIds(directory)) {
     if (performance.now() > killMs + KILLED_MS)
-      throw new Fault('VOLUME_PROCESS', `the process ${pids[0]}, which carries volumes, does not end`, 'later');
+      throw new KontikiError('VOLUME_PROCESS', `the process ${pids[0]}, which carries volumes, does not end`, 'later');
     for (const pid of pids) {
       if (performance.now() > killMs) signalUnlessGone(pid, 'SIGKILL');
       else if (!asked.has(pid)) signalUnlessGone(pid, 'SIGTERM');

@@ -11,7 +11,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { type FederationMember, placeholderMemberAddress } from './member.ts';
 import type { PeerClusters } from './own-records.ts';
@@ -58,7 +58,7 @@ async function write(
   return result?.ok === true;
 }
 
-/** Creates an invitation for one cluster, and returns its secret. Faults: FEDERATION_INVITES. */
+/** Creates an invitation for one cluster, and returns its secret. @throws FEDERATION_INVITES. */
 export async function createFederationInvitation(
   options: FederationAdmissionContext & { random: Random },
   lifeMs: number,
@@ -71,7 +71,7 @@ export async function createFederationInvitation(
   const expired = [...known].filter(([, { expiresMs }]) => expiresMs <= nowMs).map(([hash]) => hash);
   if (known.size - expired.length >= INVITES_MAX) {
     const message = `${INVITES_MAX} invitations are already open; wait until one expires`;
-    throw new Fault('FEDERATION_INVITES', message, 'later');
+    throw new KontikiError('FEDERATION_INVITES', message, 'later');
   }
   const secret = createJoinSecret(options.random);
   const record: FederationInviteRecord = { expiresMs: Math.round(nowMs + lifeMs) };
@@ -103,7 +103,7 @@ export async function admitClusterToFederation(
   const aheadMs = request.nowMs - clock.wallMs();
   if (Math.abs(aheadMs) > CLOCK_SKEW_MS) {
     const message = `the clock of ${request.cluster} is ${formatClockOffset(aheadMs)} that of ${member.federation.self}; synchronize both clocks with NTP, then join again`;
-    throw new Fault('FEDERATION_CLOCK', message, 'never');
+    throw new KontikiError('FEDERATION_CLOCK', message, 'never');
   }
   const { cluster, certificatePem } = request;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
@@ -115,7 +115,7 @@ export async function admitClusterToFederation(
     if (present !== undefined && present.certificatePem !== certificatePem) throw nameTaken(cluster);
     if (present === undefined && known.size >= FEDERATION_CLUSTERS_MAX) {
       const message = `the federation has ${FEDERATION_CLUSTERS_MAX} clusters already`;
-      throw new Fault('FEDERATION_FULL', message, 'never');
+      throw new KontikiError('FEDERATION_FULL', message, 'never');
     }
     const record = present ?? newRecord(request, nextMember(member, cluster), clock.wallMs());
     const isWritten = await write(options, {
@@ -137,7 +137,7 @@ export async function admitClusterToFederation(
       others: otherMembersInSharedState(await readLinearizable(options), record.member),
     };
   }
-  throw new Fault('FEDERATION_BUSY', 'others join at the same time; try again', 'later');
+  throw new KontikiError('FEDERATION_BUSY', 'others join at the same time; try again', 'later');
 }
 
 function checkInvite(
@@ -147,7 +147,7 @@ function checkInvite(
 ): FederationInviteRecord {
   const refuse = (why: string): never => {
     const message = `${why}; 'kontiki federation invite' on a cluster of the federation creates a new one`;
-    throw new Fault('FEDERATION_INVITATION', message, 'never');
+    throw new KontikiError('FEDERATION_INVITATION', message, 'never');
   };
   if (invitation === undefined) return refuse('the invitation is unknown or has expired');
   const { expiresMs, usedBy } = invitation;
@@ -158,9 +158,9 @@ function checkInvite(
   return { expiresMs, usedBy: certificatePem };
 }
 
-const nameTaken = (cluster: ClusterName): Fault => {
+const nameTaken = (cluster: ClusterName): KontikiError => {
   const message = `the federation has a cluster '${cluster}' already; give this one another name (--as), or remove the other: kontiki federation remove ${cluster}`;
-  return new Fault('FEDERATION_NAME_TAKEN', message, 'never');
+  return new KontikiError('FEDERATION_NAME_TAKEN', message, 'never');
 };
 
 function newRecord(request: FederationJoinRequest, member: string, nowMs: number): FederationMemberRecord {
@@ -201,7 +201,7 @@ async function afterPendingChange(clock: Clock, change: () => Promise<void>): Pr
       await change();
       return;
     } catch (error) {
-      if (!isFault(error, 'REPLICA_CHANGE_IN_FLIGHT') || attempt >= ATTEMPTS_MAX) throw error;
+      if (!isKontikiError(error, 'REPLICA_CHANGE_IN_FLIGHT') || attempt >= ATTEMPTS_MAX) throw error;
     }
     await pause(clock, ATTEMPT_PAUSE_MS);
   }
@@ -221,16 +221,24 @@ export async function removeFederationMember(options: FederationAdmissionContext
   const record = readFederationMembers(view).get(cluster);
   if (record === undefined) {
     const known = [...readFederationMembers(view).keys()].join(', ');
-    throw new Fault('FEDERATION_UNKNOWN_CLUSTER', `'${cluster}' is not in the federation, which has ${known}`, 'never');
+    throw new KontikiError(
+      'FEDERATION_UNKNOWN_CLUSTER',
+      `'${cluster}' is not in the federation, which has ${known}`,
+      'never',
+    );
   }
   if (record.member === members.status().self) {
     if (readFederationMembers(view).size === 1) {
       const message = `${cluster} is the last cluster; 'kontiki federation leave --force' there ends the federation`;
-      throw new Fault('FEDERATION_LAST', message, 'never');
+      throw new KontikiError('FEDERATION_LAST', message, 'never');
     }
     // A leader that removed itself could not finish the removal, so another cluster takes over first.
     await members.transferLeadership();
-    throw new Fault('REPLICA_NOT_LEADER', `${cluster} has handed over the federation to be removed`, 'elsewhere');
+    throw new KontikiError(
+      'REPLICA_NOT_LEADER',
+      `${cluster} has handed over the federation to be removed`,
+      'elsewhere',
+    );
   }
   await afterPendingChange(clock, async () => {
     const { voters, learners } = members.status();

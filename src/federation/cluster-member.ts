@@ -12,7 +12,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { openStoreBackedDisk, type StoreBackedDisk } from './disk/cluster-disk.ts';
 import { openFederationMember, type FederationMember, type FederationMemberOptions } from './member.ts';
 import { type FederationMembership, FEDERATION_DISK_PREFIX, readPeerClusters } from './own-records.ts';

@@ -10,7 +10,7 @@ import type { Http } from '#src/base/ports/http.ts';
 import type { LinkKind, LinkTlsCredentials, TransportLink } from '#src/base/ports/transport.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { admitClusterToFederation, createFederationInvitation, removeFederationMember } from './admission.ts';
 import { ClusterHostedFederationMember, type FederationMemberLinks } from './cluster-member.ts';
 import { storeBackedDiskRemovalOps } from './disk/cluster-disk.ts';
@@ -256,7 +256,7 @@ export class FederationCoordinator {
   // ── operator requests ───────────────────────────────────────────────────
 
   /**
-   * Handles an operator's request on the cluster's leader. Throws a Fault that names what is wrong with an invalid
+   * Handles an operator's request on the cluster's leader. Throws a KontikiError that names what is wrong with an invalid
    * request.
    */
   async call(what: string, body: unknown): Promise<unknown> {
@@ -285,7 +285,11 @@ export class FederationCoordinator {
           this.#admitAsLeader(member, parseFederationJoinRequest(body)),
         );
       default:
-        throw new Fault('FEDERATION_REQUEST', `there is no task '${what.slice(0, 60)}' for a federation`, 'never');
+        throw new KontikiError(
+          'FEDERATION_REQUEST',
+          `there is no task '${what.slice(0, 60)}' for a federation`,
+          'never',
+        );
     }
   }
 
@@ -310,7 +314,7 @@ export class FederationCoordinator {
     const lifeMs = Number(lifeSeconds) * 1000;
     if (typeof lifeSeconds !== 'number' || !(lifeMs >= 1000 && lifeMs <= INVITE_MS_MAX)) {
       const message = `lifeSeconds must be a number from 1 to ${INVITE_MS_MAX / 1000}`;
-      throw new Fault('FEDERATION_REQUEST', message, 'never');
+      throw new KontikiError('FEDERATION_REQUEST', message, 'never');
     }
     const { ports, servingAuthorityPem } = this.#options;
     const secret = await createFederationInvitation({ ...ports, member: this.#running() }, lifeMs);
@@ -356,7 +360,7 @@ export class FederationCoordinator {
       } catch (error) {
         const advice = `'leave --force' leaves without the others, which then have to remove ${self.cluster}`;
         this.#leaves = undefined;
-        throw new Fault('FEDERATION_LEAVE', `${errorMessageOf(error)}; ${advice}`, 'never', error);
+        throw new KontikiError('FEDERATION_LEAVE', `${errorMessageOf(error)}; ${advice}`, 'never', error);
       }
     }
     await this.#forget();
@@ -383,7 +387,7 @@ export class FederationCoordinator {
     const self = this.#membership();
     if (self === undefined) return;
     const message = `this cluster belongs to the federation ${self.federationName} already; run 'kontiki federation leave' first`;
-    throw new Fault('FEDERATION_MEMBER', message, 'never');
+    throw new KontikiError('FEDERATION_MEMBER', message, 'never');
   }
 
   async #newSelf(
@@ -427,7 +431,7 @@ export class FederationCoordinator {
     if (self === undefined) throw notMember();
     const why =
       membershipEndReason(self, this.#options.clusterId) ?? 'the member of this cluster is just starting; try again';
-    throw new Fault('FEDERATION_NOT_RUNNING', why, 'later');
+    throw new KontikiError('FEDERATION_NOT_RUNNING', why, 'later');
   }
 
   #admitAsLeader(member: FederationMember, request: FederationJoinRequest): Promise<unknown> {
@@ -443,7 +447,7 @@ export class FederationCoordinator {
 
   #requireLead({ federation }: FederationMember): void {
     if (federation.leadingTerm() !== undefined) return;
-    throw new Fault('REPLICA_NOT_LEADER', `${federation.self} does not lead the federation`, 'elsewhere');
+    throw new KontikiError('REPLICA_NOT_LEADER', `${federation.self} does not lead the federation`, 'elsewhere');
   }
 
   /** Runs the request on the federation's leader. */
@@ -458,11 +462,11 @@ export class FederationCoordinator {
         if (leader === undefined || leader.isSelf || leader.isWitness) {
           const message =
             'no cluster leads the federation now: a majority of its clusters must be up and see each other';
-          throw new Fault('FEDERATION_NO_LEADER', message, 'later');
+          throw new KontikiError('FEDERATION_NO_LEADER', message, 'later');
         }
         return await federation.ask(leader.name, path, body);
       },
-      (error) => isFault(error) && error.retry !== 'never',
+      (error) => isKontikiError(error) && error.retry !== 'never',
     );
   }
 
@@ -487,10 +491,10 @@ export class FederationCoordinator {
   }
 }
 
-const notMember = (): Fault => {
+const notMember = (): KontikiError => {
   const message =
     "this cluster belongs to no federation; 'kontiki federation init' creates one, 'join' joins an existing one";
-  return new Fault('FEDERATION_NONE', message, 'never');
+  return new KontikiError('FEDERATION_NONE', message, 'never');
 };
 
 /**

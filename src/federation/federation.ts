@@ -44,18 +44,19 @@ export interface Federation {
   /** The private key of this cluster's certificate. Absent on a witness, which signs nothing. */
   readonly privateKeyPem?: string;
   /**
-   * Sends a request to the leader of another cluster. `body` is a JSON value, or bytes. Faults: FEDERATION_UNKNOWN_CLUSTER,
+   * Sends a request to the leader of another cluster. `body` is a JSON value, or bytes.
+   * @throws FEDERATION_UNKNOWN_CLUSTER,
    * WIRE_UNREACHABLE (never sent), WIRE_TIMEOUT and WIRE_LOST (outcome unknown), or what the other side threw.
    */
   ask(cluster: ClusterName, path: string, body: unknown, options?: { timeoutMs?: number }): Promise<unknown>;
   /** Handles other clusters' requests for this path. */
   onAsk(path: string, handle: (from: ClusterName, body: unknown) => Promise<unknown>): void;
   /**
-   * Opens a byte stream to the leader of another cluster, whichever side dialled the link. Faults: those of `ask`, and
-   * WIRE_REFUSED.
+   * Opens a byte stream to the leader of another cluster, whichever side dialled the link.
+   * @throws those of `ask`, and WIRE_REFUSED.
    */
   openStream(cluster: ClusterName, path: string, header: unknown): Promise<ByteStream>;
-  /** Handles other clusters' streams for this path. The handler owns the stream; throwing a Fault rejects it. */
+  /** Handles other clusters' streams for this path. The handler owns the stream; throwing a KontikiError rejects it. */
   onStream(path: string, handle: (from: ClusterName, header: unknown, stream: ByteStream) => Promise<void>): void;
 }
 

@@ -8,7 +8,7 @@
  * federation leader confirm a stale read. So heartbeat responses for reads, and a leader's read index responses, are
  * sent only after a linearizable read in the cluster has confirmed that no other process has taken over.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { RaftMessage } from '#src/consensus/raft/types.ts';

@@ -3,7 +3,7 @@
  *
  *   federation1.<hex SHA-256 of the inviting cluster's serving authority>.<secret>
  */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { requestWithJoinToken, sha256HexOfText } from '#src/cluster/join.ts';
@@ -24,7 +24,7 @@ export interface FederationInvitation {
   server: string;
 }
 
-/** Parses an invitation of the form TOKEN@HOST:PORT. Faults: FEDERATION_REQUEST. */
+/** Parses an invitation of the form TOKEN@HOST:PORT. @throws FEDERATION_REQUEST. */
 export function parseFederationInvitation(text: unknown): FederationInvitation {
   const [, , authorityHash, secret, host, port = String(API_PORT)] =
     (typeof text === 'string' && INVITATION.exec(text)) || [];
@@ -32,7 +32,7 @@ export function parseFederationInvitation(text: unknown): FederationInvitation {
     return { authorityHash, secret, server: `https://${host}:${port}` };
   const message =
     "the invitation must be TOKEN@HOST:PORT, as 'kontiki federation invite' prints it on the other cluster";
-  throw new Fault('FEDERATION_REQUEST', message, 'never');
+  throw new KontikiError('FEDERATION_REQUEST', message, 'never');
 }
 
 /** Maps the handshake's fault codes to the federation's. */
@@ -42,8 +42,8 @@ const CODES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Sends the join request to the inviting cluster. Faults: FEDERATION_UNREACHABLE, FEDERATION_INVITATION, and
- * FEDERATION_REFUSED with the other side's reason.
+ * Sends the join request to the inviting cluster.
+ * @throws FEDERATION_UNREACHABLE, FEDERATION_INVITATION, and FEDERATION_REFUSED with the other side's reason.
  */
 export async function requestFederationJoin(
   { http, crypto }: Pick<Ports, 'http' | 'crypto'>,
@@ -60,10 +60,10 @@ export async function requestFederationJoin(
       serverName: 'kubernetes',
     })) as FederationJoinResponse;
   } catch (error) {
-    if (!isFault(error)) throw error;
-    throw new Fault(CODES[error.code] ?? 'FEDERATION_UNREACHABLE', error.message, error.retry, error);
+    if (!isKontikiError(error)) throw error;
+    throw new KontikiError(CODES[error.code] ?? 'FEDERATION_UNREACHABLE', error.message, error.retry, error);
   }
 }
 
 /** Whether a failed join request may be retried, for example because its response was lost. */
-export const isJoinRetryable = (error: unknown): boolean => isFault(error) && error.retry !== 'never';
+export const isJoinRetryable = (error: unknown): boolean => isKontikiError(error) && error.retry !== 'never';

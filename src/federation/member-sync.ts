@@ -8,7 +8,7 @@ import { keyUnchangedCondition, putClusterRecord } from '#src/cluster/record-dat
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { otherMembersInSharedState } from './admission.ts';
 import type { FederationMember } from './member.ts';
 import type { FederationMembership, PeerClusters } from './own-records.ts';

@@ -2,7 +2,7 @@
  * The Raft member of one cluster or witness in a federation: a replica on the given disk and links.
  * Read next: cluster-member.ts (its lifecycle on a cluster's leader), member-sync.ts (what the federation's leader does).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -46,7 +46,7 @@ export interface FederationMemberOptions {
   /** Replica options for experiments and tests. */
   replica?: Partial<Pick<ReplicaOptions, 'mark' | 'mutations'>>;
   /** Called when the member has stopped by itself, for example because another node leads the cluster. */
-  onFatal: (fault: Fault) => void;
+  onFatal: (fault: KontikiError) => void;
 }
 
 export interface FederationMember {
@@ -60,7 +60,7 @@ export interface FederationMember {
   stop(options: { transfer: boolean }): Promise<void>;
 }
 
-/** Opens the member's replica on its disk and links. Faults: those of `createReplica`. */
+/** Opens the member's replica on its disk and links. @throws those of `createReplica`. */
 export async function openFederationMember(options: FederationMemberOptions): Promise<FederationMember> {
   const { ports, disk, membership, isHeld, times } = options;
   const log = scopedLog(ports.log);
@@ -141,12 +141,12 @@ function federationOf(
     if (record !== undefined) return record.member;
     const known = [...records().keys()].join(', ');
     const message = `the federation ${membership.federationName} has no cluster '${cluster}'; it has ${known}`;
-    throw new Fault('FEDERATION_UNKNOWN_CLUSTER', message, 'never');
+    throw new KontikiError('FEDERATION_UNKNOWN_CLUSTER', message, 'never');
   }
   const handlerOf = <T>(handlers: Map<string, T>, path: string): T => {
     const handler = handlers.get(path);
     if (handler !== undefined) return handler;
-    throw new Fault(
+    throw new KontikiError(
       'WIRE_NO_METHOD',
       `cluster ${membership.cluster} answers nothing at ${path.slice(0, 100)}`,
       'never',
@@ -191,7 +191,7 @@ function federationOf(
 function askedOf(payload: unknown): { path: string; body: unknown } {
   const { path, body } = (payload ?? {}) as { path?: unknown; body?: unknown };
   if (typeof path === 'string') return { path, body };
-  throw new Fault('FEDERATION_REQUEST', 'a question of another cluster names no path', 'never');
+  throw new KontikiError('FEDERATION_REQUEST', 'a question of another cluster names no path', 'never');
 }
 
 /**
@@ -208,7 +208,7 @@ function fencedReader(reads: Pick<StoreReader, keyof StoreReader>, isHeld: () =>
     async confirm(freshness, options) {
       const view = await reads.confirm(freshness, options);
       if (freshness.type !== 'linearizable' || (await isHeld())) return view;
-      throw new Fault(
+      throw new KontikiError(
         'REPLICA_NO_LEADER',
         'another node of this cluster has taken over its part in the federation',
         'later',

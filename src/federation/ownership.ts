@@ -7,7 +7,7 @@
  * or compromised cluster could change what runs everywhere. The check cannot restrain the leader itself, which can
  * write any record. For that reason each cluster also verifies the signatures of objects (workloads/envelope.ts).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
@@ -133,7 +133,7 @@ export function withSharedStateWriteChecks(peers: Peers, { clusterOf, view, log,
       said.set(from, nowMs());
       log.warn("refused a cluster's write to federation records that it does not own", { cluster: from, reason: why });
     }
-    throw new Fault('FEDERATION_NOT_YOURS', `cluster ${from} may not write this: ${why}`, 'never');
+    throw new KontikiError('FEDERATION_NOT_YOURS', `cluster ${from} may not write this: ${why}`, 'never');
   }
   const onRequest: Peers['onRequest'] = (method, handle) =>
     peers.onRequest(

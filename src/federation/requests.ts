@@ -1,5 +1,5 @@
 /** The requests that clusters exchange during a join, and their validation. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { quoteReceivedValue } from '#src/cluster/join.ts';
 import type { PeerClusters } from './own-records.ts';
 import type { ClusterLocation, ClusterName } from './shared-records.ts';
@@ -36,10 +36,10 @@ export interface FederationJoinResponse {
 }
 
 function bad(field: string, value: unknown, want: string): never {
-  throw new Fault('FEDERATION_REQUEST', `${field} is ${quoteReceivedValue(value)}; it must be ${want}`, 'never');
+  throw new KontikiError('FEDERATION_REQUEST', `${field} is ${quoteReceivedValue(value)}; it must be ${want}`, 'never');
 }
 
-/** Validates a cluster or federation name. Faults: FEDERATION_REQUEST. */
+/** Validates a cluster or federation name. @throws FEDERATION_REQUEST. */
 export function validateClusterName(value: unknown, field: string): string {
   if (typeof value === 'string' && CLUSTER_NAME.test(value)) return value;
   return bad(field, value, 'a DNS-1123 label: lower-case letters, digits and -, at most 63 characters');
@@ -75,12 +75,12 @@ export function validateClusterTopology(input: unknown): ClusterLocation {
   return { ...place, labels: labels as Record<string, string> };
 }
 
-/** Parses and validates a join request. Faults: FEDERATION_REQUEST, FEDERATION_VERSION. */
+/** Parses and validates a join request. @throws FEDERATION_REQUEST, FEDERATION_VERSION. */
 export function parseFederationJoinRequest(body: unknown): FederationJoinRequest {
   const given = (body ?? {}) as Partial<Record<keyof FederationJoinRequest, unknown>>;
   if (given.protocol !== FEDERATION_PROTOCOL_VERSION) {
     const message = `the cluster that wants to join speaks version ${typeof given.protocol === 'number' ? given.protocol : 'none'} of the federation's protocol, and this one ${FEDERATION_PROTOCOL_VERSION}; upgrade the older one`;
-    throw new Fault('FEDERATION_VERSION', message, 'never');
+    throw new KontikiError('FEDERATION_VERSION', message, 'never');
   }
   const { secret, certificatePem, release, isWitness, nowMs } = given;
   if (typeof secret !== 'string' || secret.length > TEXT_MAX) bad('secret', typeof secret, 'text');

@@ -7,7 +7,7 @@ import { encodeHex } from '#src/cluster/join.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { parseFederationInvitation, requestFederationJoin } from './joining.ts';
 import {
   createFederationLinkCa,
@@ -44,7 +44,7 @@ export interface FederationWitnessOptions {
   release: string;
   times?: FederationTimes;
   /** Called when the witness cannot continue, because its disk failed or the federation has removed it. */
-  onFatal: (fault: Fault) => void;
+  onFatal: (fault: KontikiError) => void;
 }
 
 export interface FederationWitness {
@@ -54,8 +54,8 @@ export interface FederationWitness {
 }
 
 /**
- * Starts a witness, joining the federation on the first start. Faults: those of `requestFederationJoin`, of the disk and of
- * `openFederationMember`.
+ * Starts a witness, joining the federation on the first start.
+ * @throws those of `requestFederationJoin`, of the disk and of `openFederationMember`.
  */
 export async function startFederationWitness(options: FederationWitnessOptions): Promise<FederationWitness> {
   const { ports, release, onFatal, times = FEDERATION_TIMES } = options;
@@ -65,7 +65,7 @@ export async function startFederationWitness(options: FederationWitnessOptions):
   const { bond: membership } = kept;
   const removed = (why: string): void => {
     const message = `${why}; its data directory can no longer be used: a new witness needs an empty one, and an invitation`;
-    onFatal(new Fault('FEDERATION_REMOVED', message, 'never'));
+    onFatal(new KontikiError('FEDERATION_REMOVED', message, 'never'));
   };
   const links = await connectClusters({
     ports,
@@ -113,7 +113,7 @@ async function join({ ports, invitation, as, place, release }: FederationWitness
   if (invitation === undefined) {
     const message =
       "this data directory holds no witness yet; name an invitation, as 'kontiki federation invite' prints it";
-    throw new Fault('FEDERATION_REQUEST', message, 'never');
+    throw new KontikiError('FEDERATION_REQUEST', message, 'never');
   }
   const key = encodeHex(ports.random.bytes(32));
   const authority = await createFederationLinkCa(ports.crypto, key);

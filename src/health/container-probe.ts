@@ -2,7 +2,7 @@
  * The self-test with a real container. The other tests use a network namespace that the node creates itself; only this
  * test shows that containers started by the engine are in the same network and get a working resolver.
  */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Dataplane, NetworkCheckResult } from '#src/base/ports/dataplane.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import { resultIfPrerequisiteUnmet, type SelfTestProbe } from './self-tests.ts';
@@ -48,7 +48,7 @@ export function containerSelfTestProbe({
     } catch (error) {
       // These cases do not fail the test: the kubelet reports an engine that is down, and an exhausted Pod address
       // range is not a defect.
-      const isElsewhere = isFault(error, 'RUNTIME_UNAVAILABLE') || isFault(error, 'KUBELET_NO_ADDRESS');
+      const isElsewhere = isKontikiError(error, 'RUNTIME_UNAVAILABLE') || isKontikiError(error, 'KUBELET_NO_ADDRESS');
       return {
         result: isElsewhere ? 'not measured' : 'failed',
         detail: `a container did not run: ${errorMessageOf(error)}`,

@@ -2,7 +2,7 @@
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
@@ -31,7 +31,7 @@ export function privilegedSourcesOf(
         return secret && crypto.describeCertificate(atob(secret.data?.['tls.crt'] ?? ''));
       } catch (error) {
         // A Secret without a valid certificate is a problem of the routing table.
-        if (isFault(error, 'CERTIFICATE_INVALID')) return undefined;
+        if (isKontikiError(error, 'CERTIFICATE_INVALID')) return undefined;
         throw error;
       }
     },

@@ -3,7 +3,7 @@
  * links. With `?own` the node reports only on itself, which is used for a member that the others cannot reach.
  */
 import { fanOut } from '#src/base/fan-out.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { diagnoseClockSkew, type DiagnosedPeer, type DiagnosticFinding } from '#src/cluster/findings.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
@@ -48,7 +48,7 @@ export function createDoctorService(options: {
     (await wire.request(member, METHOD, null, { timeoutMs: EXAMINATION_TIMEOUT_MS })) as DiagnosticFinding[];
 
   function silenceOf(member: string, error: unknown): DiagnosticFinding {
-    if (isFault(error, 'WIRE_NO_METHOD'))
+    if (isKontikiError(error, 'WIRE_NO_METHOD'))
       return { check: 'program', level: 'warning', measured: 'an older release, which does not examine its machine' };
     return {
       check: 'answers',

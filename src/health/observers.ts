@@ -4,7 +4,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { fanOut } from '#src/base/fan-out.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { boundedListCheck, boundedMapCheck, boundedStringCheck, findInvalidField, isString } from '#src/base/shape.ts';
@@ -79,7 +79,7 @@ export function createObserver(options: ObserverOptions): (identity: Identity) =
       const answer = await ask(kubeletSourceOf(node), async () => {
         const reply = await peers.request(node, OBSERVE_POD_RPC, request, { timeoutMs: ANSWER_MS_MAX });
         if (isPodObservation(reply)) return reply;
-        throw new Fault('KUBELET_OBSERVE', `the observation of node ${node} is not valid`, 'never');
+        throw new KontikiError('KUBELET_OBSERVE', `the observation of node ${node} is not valid`, 'never');
       });
       return answer ?? {};
     }
@@ -117,7 +117,7 @@ export function createObserver(options: ObserverOptions): (identity: Identity) =
 
 function checkedRouteAnswers(reply: unknown): RouteAnswers[] {
   if (isRouteAnswersList(reply)) return reply;
-  throw new Fault('INGRESS_BAD_REPLY', "the proxy's recent answers are not valid, or are too many", 'never');
+  throw new KontikiError('INGRESS_BAD_REPLY', "the proxy's recent answers are not valid, or are too many", 'never');
 }
 
 const VISIT_SOON = { namespace: isString, names: boundedListCheck(isString, ROUTE_RECORDS_MAX) };
@@ -134,7 +134,7 @@ async function alertsFor(identity: Identity, { alerting }: ObserverOptions): Pro
   const parsed = isSmall ? (parseCompanionJson(body) as { data?: { alerts?: unknown } }) : undefined;
   const all = parsed?.data?.alerts;
   if (!Array.isArray(all) || all.some((one) => findInvalidField(one, ALERT) !== undefined))
-    throw new Fault('TELEMETRY_BAD_ANSWER', 'the list of alerts is not valid, or is too long', 'never');
+    throw new KontikiError('TELEMETRY_BAD_ANSWER', 'the list of alerts is not valid, or is too long', 'never');
   const firing = (all as AlertView[]).filter(({ state }) => state === 'firing').map(toFiringAlert);
   const may = (require: () => void): Promise<boolean> =>
     withWebhookAuthorization(registry, require).then(

@@ -4,7 +4,7 @@
  * same and reports its own view.
  */
 import { fanOut } from '#src/base/fan-out.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import {
   describeCurrentFaultTolerance,
@@ -51,7 +51,7 @@ export interface ClusterOverview {
   dispensable?: string[];
 }
 
-/** Requests a member's status. Faults: those of the wire. */
+/** Requests a member's status. @throws those of the wire. */
 export const requestMemberStatus = async (wire: Peers, member: string): Promise<KontikiNodeStatus> =>
   (await wire.request(member, STATUS_METHOD, null, { timeoutMs: MEMBER_TIMEOUT_MS })) as KontikiNodeStatus;
 
@@ -113,8 +113,8 @@ export function createClusterOverview(options: {
     const older: string[] = [];
     const lost: string[] = [];
     for (const { node: id, error } of away) {
-      const isSilent = SILENCE.some((code) => isFault(error, code));
-      if (isFault(error, UNKNOWN)) older.push(id);
+      const isSilent = SILENCE.some((code) => isKontikiError(error, code));
+      if (isKontikiError(error, UNKNOWN)) older.push(id);
       silent[id] = isSilent ? `${self} does not reach it` : errorMessageOf(error);
       if (isSilent) lost.push(id);
     }

@@ -1,7 +1,7 @@
 /** The self-test probes of a node. Each probe takes the same path as user traffic. */
 import type { Service } from '#src/api/objects/service.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Dataplane, NetworkCheckResult, NetworkSelfTestResults } from '#src/base/ports/dataplane.ts';
 import type { Prober } from '#src/base/ports/prober.ts';

@@ -11,7 +11,7 @@ import { createLog } from '#src/drivers/log/log.ts';
 import { createTcpRelay } from '#src/drivers/relay.ts';
 import { createAgent, type AgentNode } from '#src/node/agent/agent.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { writePrivateFileAtomically } from './cluster-files.ts';
 import { createCompanionPorts } from './companion-ports.ts';
 import { AGENT_STATUS_FILE, saveNodeAddresses } from './last-addresses.ts';

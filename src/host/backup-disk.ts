@@ -10,13 +10,13 @@
 import { readFileSync, statSync } from 'node:fs';
 import { lchown, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { localPathOfEngineHostFile, nodeContainerName } from '#src/drivers/system/node-container.ts';
 import type { HostInfo } from '#src/node/options.ts';
 
-/** Faults: BACKUP_NO_PLACE if the nodes run in a container whose engine does not have the directory. */
+/** @throws BACKUP_NO_PLACE if the nodes run in a container whose engine does not have the directory. */
 export function openBackupDirectory(path: string): Disk {
   if (nodeContainerName() === undefined) return createDisk(path);
   const root = localPathOfEngineHostFile(path);
@@ -24,7 +24,11 @@ export function openBackupDirectory(path: string): Disk {
   const owner = statSync(root, { throwIfNoEntry: false });
   if (owner === undefined) {
     const message = `the nodes run in a container, and its engine has no folder ${path}`;
-    throw new Fault('BACKUP_NO_PLACE', `${message}; create it, share it with the engine, or use a bucket`, 'never');
+    throw new KontikiError(
+      'BACKUP_NO_PLACE',
+      `${message}; create it, share it with the engine, or use a bucket`,
+      'never',
+    );
   }
   return createDiskOwnedBy(root, owner);
 }

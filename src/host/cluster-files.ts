@@ -4,7 +4,7 @@
  */
 import { linkSync, statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { TEMP_FILE_SUFFIX, writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import { createDisk, mkdirDurably } from '#src/drivers/disk/disk.ts';
 import { gitIgnoreDirectory } from './git-ignore.ts';
@@ -15,8 +15,8 @@ export function isNonEmptyFile(path: string): boolean {
 }
 
 /**
- * Like existsSync, but throws for a path that this user may not access, instead of reporting it as absent. Faults:
- * CLI_FORBIDDEN.
+ * Like existsSync, but throws for a path that this user may not access, instead of reporting it as absent.
+ * @throws CLI_FORBIDDEN.
  */
 export function pathExistsOrThrow(path: string): boolean {
   try {
@@ -26,7 +26,12 @@ export function pathExistsOrThrow(path: string): boolean {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return false;
     const remedy = 'use the user who started the cluster, or name another directory';
-    throw new Fault('CLI_FORBIDDEN', `${path} is not accessible: ${errorMessageOf(error)}; ${remedy}`, 'never', error);
+    throw new KontikiError(
+      'CLI_FORBIDDEN',
+      `${path} is not accessible: ${errorMessageOf(error)}; ${remedy}`,
+      'never',
+      error,
+    );
   }
 }
 

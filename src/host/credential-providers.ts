@@ -11,7 +11,7 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { ImagePullServiceAccount, RegistryCredentialLookup } from '#src/kubelet/config.ts';
 import { matchesRegistryKey } from '#src/kubelet/pull-secrets.ts';
 import type { ImagePullCredentialSource, RegistryCredentials } from '#src/base/ports/runtime.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { parseImageReference } from '#src/base/image-reference.ts';
 import { sumDurationMs } from '#src/base/durations.ts';
 import { readYamlFile } from './user-files.ts';
@@ -61,8 +61,8 @@ export function parseCacheDurationMs(given: string): number {
 }
 
 /**
- * Creates the credential lookup for a data directory. Faults: CLI_CREDENTIAL_PROVIDER, with the program and its error
- * output.
+ * Creates the credential lookup for a data directory.
+ * @throws CLI_CREDENTIAL_PROVIDER, with the program and its error output.
  */
 export function createCredentialProviders(data: string): RegistryCredentialLookup {
   const file = join(data, 'credential-providers.yaml');
@@ -150,8 +150,8 @@ async function run(
   { name, apiVersion, args, env }: Provider,
   { image, asking }: { image: string; asking: ProviderAccount | undefined },
 ): Promise<Answer> {
-  const failed = (why: string): Fault =>
-    new Fault(
+  const failed = (why: string): KontikiError =>
+    new KontikiError(
       'CLI_CREDENTIAL_PROVIDER',
       `the credential provider ${name} returned no credentials for ${image}: ${why}`,
       'later',

@@ -9,7 +9,7 @@ import { access, mkdir, mkdtemp, readdir, readFile, stat } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { DashboardAssets } from '#src/dashboard/dashboard.ts';
 
 export const INSTALL_ROOT_DIRECTORY = fileURLToPath(new URL('../../', import.meta.url));
@@ -53,8 +53,8 @@ export function createDashboardAssets(): DashboardAssets {
 }
 
 /**
- * Builds the page unless it is already built for the current sources, and returns its folder. Faults:
- * DASHBOARD_UNBUILT.
+ * Builds the page unless it is already built for the current sources, and returns its folder.
+ * @throws DASHBOARD_UNBUILT.
  */
 export const buildCheckoutDashboard = (): Promise<string> => builtFolder(new Map());
 
@@ -78,7 +78,7 @@ async function built(folder: string): Promise<string> {
       (error, _out, said) => {
         const why = said.trim() || errorMessageOf(error);
         if (error === null) resolve();
-        else reject(new Fault('DASHBOARD_UNBUILT', `the dashboard could not be built: ${why}`, 'later', error));
+        else reject(new KontikiError('DASHBOARD_UNBUILT', `the dashboard could not be built: ${why}`, 'later', error));
       },
     );
   });

@@ -6,7 +6,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
@@ -47,7 +47,8 @@ export interface ExperimentOverrides {
 
 /**
  * Loads the rules, settings and fault injection that an experiment adds to a node; undefined unless the node belongs to
- * an experiment. Faults: CONFIG_INVALID, LAB_RULES.
+ * an experiment.
+ * @throws CONFIG_INVALID, LAB_RULES.
  */
 export async function experimentOverridesFor(
   data: string,
@@ -57,14 +58,14 @@ export async function experimentOverridesFor(
   if (given === undefined) return undefined;
   if (!isExperimentDirectory(join(data, '..'), given)) {
     const message = `${EXPERIMENT_ENV_VARIABLE} is set, and ${data} does not belong to the experiment that set it; remove it from the environment`;
-    throw new Fault('CONFIG_INVALID', message, 'never');
+    throw new KontikiError('CONFIG_INVALID', message, 'never');
   }
   let tried: ExperimentVariant;
   try {
     tried = JSON.parse(given) as ExperimentVariant;
   } catch (error) {
     const message = `${EXPERIMENT_ENV_VARIABLE} is not valid JSON (${errorMessageOf(error)}); only 'kontiki lab' sets it, so remove it`;
-    throw new Fault('CONFIG_INVALID', message, 'never', error);
+    throw new KontikiError('CONFIG_INVALID', message, 'never', error);
   }
   log.warn('this node belongs to a kontiki lab test cluster, and accepts injected faults');
   const rules = await loadRaftRules(tried.rules);

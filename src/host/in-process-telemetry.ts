@@ -8,7 +8,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { MessageToTelemetry } from '#src/telemetry/messages.ts';
-import { assert, errorMessageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/errors.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
 

@@ -3,7 +3,7 @@
  * node, and so does its next start.
  */
 import { join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';

@@ -13,7 +13,7 @@ import { TEMP_FILE_SUFFIX, writeFileAtomic } from '#src/base/ports/atomic-file.t
 import type { DataDirectory } from '#src/drivers/disk/disk.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 
 /** The files that are encrypted. `birth.json` exists only until a new cluster has its first objects. */
 const LOCKED = ['pki.json', 'birth.json'];
@@ -24,8 +24,8 @@ const VARIABLE = 'KONTIKI_KEY_FILE';
 const CREDENTIAL = 'kontiki-key';
 
 /**
- * Reads the operator's key; undefined if none is given. Faults: KEY_FILE, whose message never includes the file's
- * content.
+ * Reads the operator's key; undefined if none is given.
+ * @throws KEY_FILE, whose message never includes the file's content.
  */
 export function readKeyEncryptionKey(env: NodeJS.ProcessEnv = process.env): Uint8Array | undefined {
   const credential = join(env['CREDENTIALS_DIRECTORY'] ?? '/nonexistent', CREDENTIAL);
@@ -35,7 +35,7 @@ export function readKeyEncryptionKey(env: NodeJS.ProcessEnv = process.env): Uint
   try {
     text = readFileSync(path, 'utf8').trim();
   } catch (error) {
-    throw new Fault(
+    throw new KontikiError(
       'KEY_FILE',
       `the key of this machine cannot be read (${VARIABLE}): ${errorMessageOf(error)}`,
       'never',
@@ -43,7 +43,7 @@ export function readKeyEncryptionKey(env: NodeJS.ProcessEnv = process.env): Uint
   }
   if (text.length < KEY_CHARACTERS_MIN) {
     const remedy = "'head -c 32 /dev/urandom | base64' generates a strong one";
-    throw new Fault(
+    throw new KontikiError(
       'KEY_FILE',
       `${path} has less than ${KEY_CHARACTERS_MIN} characters, which can be guessed; ${remedy}`,
       'never',
@@ -92,7 +92,7 @@ export const isFileLocked = (path: string): boolean => isLocked(readFileSync(pat
 
 const isLocked = (bytes: Uint8Array): boolean => MAGIC.every((byte, at) => bytes[at] === byte);
 
-/** Reads and decrypts a key file, for commands that are given its path. Faults: KEY_FILE, and those of reading. */
+/** Reads and decrypts a key file, for commands that are given its path. @throws KEY_FILE, and those of reading. */
 export function readDecryptedKeyFile(path: string, crypto: Pick<Crypto, 'openNow'>): Uint8Array {
   const bytes = readFileSync(path);
   return isLocked(bytes) ? unlocked(bytes, path, crypto, readKeyEncryptionKey()) : bytes;
@@ -106,7 +106,7 @@ function unlocked(
 ): Uint8Array {
   const name = `${path} is locked with a key of the operator`;
   if (key === undefined)
-    throw new Fault(
+    throw new KontikiError(
       'KEY_FILE',
       `${name}; name the file with that key in ${VARIABLE}, or give it as the credential ${CREDENTIAL}`,
       'never',
@@ -114,7 +114,7 @@ function unlocked(
   try {
     return crypto.openNow(key, bytes.subarray(MAGIC.length), CONTEXT);
   } catch (error) {
-    throw new Fault('KEY_FILE', `${name}, and this is another key, or the file is damaged`, 'never', error);
+    throw new KontikiError('KEY_FILE', `${name}, and this is another key, or the file is damaged`, 'never', error);
   }
 }
 

@@ -9,11 +9,11 @@ import { openSealedBytes, sealBytes } from '#src/drivers/crypto/sealing.ts';
 import { isFileLocked, lockedFileContent, readDecryptedKeyFile, readKeyEncryptionKey } from './locked-keys.ts';
 import { writeOutputFile } from './output-file.ts';
 
-/** Returns the text of a kubeconfig, whether it is locked or not. Faults: KEY_FILE, and those of reading. */
+/** Returns the text of a kubeconfig, whether it is locked or not. @throws KEY_FILE, and those of reading. */
 export const readKubeconfigText = (path: string): string =>
   decodeText(readDecryptedKeyFile(path, { openNow: openSealedBytes }));
 
-/** Writes a kubeconfig of a data directory. Faults: KEY_FILE, CLI_CANNOT_WRITE. */
+/** Writes a kubeconfig of a data directory. @throws KEY_FILE, CLI_CANNOT_WRITE. */
 export async function writeNodeKubeconfig(path: string, text: string): Promise<void> {
   const key = !existsSync(path) || isFileLocked(path) ? readKeyEncryptionKey() : undefined;
   const content = key === undefined ? text : lockedFileContent(text, { sealNow: sealBytes }, key);

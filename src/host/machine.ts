@@ -6,7 +6,7 @@ import { lookup } from 'node:dns/promises';
 import { readdirSync, readFileSync } from 'node:fs';
 import { arch, type NetworkInterfaceInfo, networkInterfaces, release } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { eventLoopLagSeconds } from '#src/drivers/clock.ts';
 import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
@@ -107,7 +107,7 @@ export function readSystemInfo(): {
   };
 }
 
-/** The IPv4 address of this node. Services route to addresses, so a host name is resolved here. Faults: CONFIG_INVALID. */
+/** The IPv4 address of this node. Services route to addresses, so a host name is resolved here. @throws CONFIG_INVALID. */
 export async function resolveNodeHostIp({ api, peer }: NodeConfig): Promise<string> {
   const isEverywhere = api.host === WILDCARD_LISTEN_ADDRESS;
   const host = isEverywhere ? peer.advertise.slice(0, peer.advertise.lastIndexOf(':')) : api.host;
@@ -116,7 +116,7 @@ export async function resolveNodeHostIp({ api, peer }: NodeConfig): Promise<stri
   } catch (error) {
     const setting = isEverywhere ? 'peer.advertise' : 'api.host';
     const message = `setting '${setting}' names "${host}", which has no IPv4 address here (${errorMessageOf(error)})`;
-    throw new Fault('CONFIG_INVALID', `${message}; correct it, or give the address itself`, 'never', error);
+    throw new KontikiError('CONFIG_INVALID', `${message}; correct it, or give the address itself`, 'never', error);
   }
 }
 

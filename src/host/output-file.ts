@@ -7,7 +7,7 @@
 import { closeSync, constants, openSync, rmSync, type Stats, writeSync } from 'node:fs';
 import { access, chmod, chown, copyFile, lstat, open, readlink, realpath, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { gitExcludeFile } from './git-ignore.ts';
 
 /** The maximum number of symbolic links that are followed, as in Linux. */
@@ -56,7 +56,7 @@ export class OutputFile {
     return this.#place.isReplaced;
   }
 
-  /** Writes the content. Faults: CLI_CANNOT_WRITE, and whatever `content` throws. */
+  /** Writes the content. @throws CLI_CANNOT_WRITE, and whatever `content` throws. */
   async write(content: string | Uint8Array | ((write: OutputChunkWriter) => Promise<void>)): Promise<void> {
     const fill =
       typeof content === 'function'
@@ -140,7 +140,7 @@ async function renameOrCopy(source: string, path: string): Promise<void> {
   }
 }
 
-/** Tests whether the file can be written, and leaves it unchanged. Faults: CLI_CANNOT_WRITE. */
+/** Tests whether the file can be written, and leaves it unchanged. @throws CLI_CANNOT_WRITE. */
 export async function prepareOutputFile(name: string, options: OutputFileOptions = {}): Promise<OutputFile> {
   try {
     return new OutputFile(name, await tried(await placeOf(name)), options);
@@ -157,9 +157,9 @@ export async function writeOutputFile(
   await (await prepareOutputFile(name, options)).write(content);
 }
 
-function cannotWrite(name: string, error: unknown): Fault {
-  if (error instanceof Fault) return error;
-  return new Fault(
+function cannotWrite(name: string, error: unknown): KontikiError {
+  if (error instanceof KontikiError) return error;
+  return new KontikiError(
     'CLI_CANNOT_WRITE',
     `${name} cannot be written: ${errorMessageOf(error)}; name another place`,
     'never',

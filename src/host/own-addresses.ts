@@ -1,6 +1,6 @@
 /** Checks that a node can listen on its addresses, and says what to change if it cannot. */
 import { createServer } from 'node:net';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 /** Tries to listen on an address. Returns the errno if that fails, or undefined if the port is free. */
 export function probeListenError(host: string, port: number): Promise<string | undefined> {
@@ -13,7 +13,8 @@ export function probeListenError(host: string, port: number): Promise<string | u
 
 /**
  * Checks the node's addresses before it asks to join, because a node that cannot listen would become a member that
- * never responds. Faults: CLI_ADDRESS, CLI_PORT_TAKEN, CLI_PORT_FORBIDDEN.
+ * never responds.
+ * @throws CLI_ADDRESS, CLI_PORT_TAKEN, CLI_PORT_FORBIDDEN.
  */
 export async function requireListenableAddresses(
   places: readonly { host: string; port: number; use: string; flag: string }[],
@@ -30,6 +31,10 @@ export async function requireListenableAddresses(
           : trouble === 'EACCES'
             ? ['CLI_PORT_FORBIDDEN', `it needs privileges; choose a port of 1024 or above with ${flag}`]
             : ['CLI_ADDRESS', `nothing can listen there (${trouble})`];
-    throw new Fault(code, `this node did not ask to join, since it could not listen on ${where}: ${why}`, 'later');
+    throw new KontikiError(
+      code,
+      `this node did not ask to join, since it could not listen on ${where}: ${why}`,
+      'later',
+    );
   }
 }

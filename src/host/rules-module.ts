@@ -1,15 +1,15 @@
 /** Loads modules with rules or policies that an experiment names, and checks rules before a Raft core uses them. */
 import { registerHooks, type ResolveHookSync } from 'node:module';
 import { pathToFileURL } from 'node:url';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { importUserModule, withModuleFormat } from '#src/drivers/user-modules.ts';
 import { type RaftRules, TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 
-/** Loads and validates Raft rules, reloading the module each time. Faults: LAB_RULES. */
+/** Loads and validates Raft rules, reloading the module each time. @throws LAB_RULES. */
 export async function loadRaftRules(path: string | undefined): Promise<Partial<RaftRules> | undefined> {
   if (path === undefined) return undefined;
   const refuse = (why: string): never => {
-    throw new Fault('LAB_RULES', `${path} ${why}`, 'never');
+    throw new KontikiError('LAB_RULES', `${path} ${why}`, 'never');
   };
   const rules = await loadFreshModuleExport(path);
   if (typeof rules !== 'object' || rules === null) refuse("must have its rules as 'export default { … }'");
@@ -24,19 +24,19 @@ export async function loadRaftRules(path: string | undefined): Promise<Partial<R
 /** How many times this process has loaded a module. */
 let readings = 0;
 
-/** Loads the default export of a module, or a named one as in `policies.ts#bestFit`. Faults: LAB_RULES. */
+/** Loads the default export of a module, or a named one as in `policies.ts#bestFit`. @throws LAB_RULES. */
 export async function loadFreshModuleExport(path: string | undefined): Promise<unknown> {
   if (path === undefined) return undefined;
   const [, file = path, name = 'default'] = /^(.*\.[mc]?[jt]s)(?:#(\w+))?$/.exec(path) ?? [];
   const module = await loadFreshModule(file);
   if (name === 'default' || name in module) return module[name];
   const why = `it has no export '${name}'; there are ${Object.keys(module).join(', ')}`;
-  throw new Fault('LAB_RULES', `${path} cannot be imported: ${why}`, 'never');
+  throw new KontikiError('LAB_RULES', `${path} cannot be imported: ${why}`, 'never');
 }
 
 /**
  * Loads a module without any state from an earlier run. Node never frees a module, so many runs need several processes.
- * Faults: LAB_RULES.
+ * @throws LAB_RULES.
  */
 export async function loadFreshModule(path: string): Promise<Record<string, unknown>> {
   // A query string is added to the URL, because Node reloads a module only when its URL differs.
@@ -46,7 +46,7 @@ export async function loadFreshModule(path: string): Promise<Record<string, unkn
   try {
     return await importUserModule(pathToFileURL(path).href + mark);
   } catch (error) {
-    throw new Fault('LAB_RULES', `${path} cannot be imported: ${errorMessageOf(error)}`, 'never', error);
+    throw new KontikiError('LAB_RULES', `${path} cannot be imported: ${errorMessageOf(error)}`, 'never', error);
   } finally {
     hooks?.deregister();
   }

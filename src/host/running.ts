@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
-import { causeCodeOf, errorMessageOf, type Fault, isFault } from '#src/base/fault.ts';
+import { causeCodeOf, errorMessageOf, type KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createShutdownStepRunner, TERMINATE_PODS_TIMEOUT_MS } from '#src/node/shutdown-steps.ts';
@@ -47,7 +47,7 @@ export interface RunningNodeProcess {
  */
 export async function runNodeUntilExit(
   log: Log,
-  make: (onFatal: (fault: Fault) => void) => Promise<Omit<RunningNodeProcess, 'log'>>,
+  make: (onFatal: (fault: KontikiError) => void) => Promise<Omit<RunningNodeProcess, 'log'>>,
 ): Promise<never> {
   process.umask(UMASK);
   const finished = Promise.withResolvers<number>();
@@ -69,9 +69,9 @@ export async function runNodeUntilExit(
   running.node.start().then(started, (error: unknown) => {
     log.error(
       `this node cannot start: ${errorMessageOf(error)}${adviceFor(error)}`,
-      isFault(error) ? { code: error.code } : {},
+      isKontikiError(error) ? { code: error.code } : {},
     );
-    finished.resolve(isFault(error, 'CONFIG_INVALID') ? CONFIG_EXIT_CODE : 1);
+    finished.resolve(isKontikiError(error, 'CONFIG_INVALID') ? CONFIG_EXIT_CODE : 1);
   });
   process.exit(await finished.promise);
 
@@ -137,7 +137,7 @@ function stopOnSignals(
  * machine.
  */
 const adviceFor = (error: unknown): string =>
-  isFault(error, 'NETWORK_LISTEN') && causeCodeOf(error) === 'EADDRNOTAVAIL'
+  isKontikiError(error, 'NETWORK_LISTEN') && causeCodeOf(error) === 'EADDRNOTAVAIL'
     ? "; this machine does not have that address now: 'ip address' shows those it has"
     : '';
 

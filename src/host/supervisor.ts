@@ -4,7 +4,7 @@
  */
 import { execFile } from 'node:child_process';
 import { existsSync, fstatSync, readFileSync } from 'node:fs';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 /** The timeout for stopping a unit. By default systemd kills a unit that has not exited after 90 s. */
 const STOP_MS = 120_000;
@@ -67,10 +67,10 @@ export async function findSystemdUnit(pid: number): Promise<SystemdUnit | undefi
   return [pid, launcherOf(pid)].includes(Number(stdout)) ? unit : undefined;
 }
 
-/** Restarts a unit. Faults: CLI_FORBIDDEN. */
+/** Restarts a unit. @throws CLI_FORBIDDEN. */
 export const restartSystemdUnit = async (unit: SystemdUnit): Promise<void> => await controlSystemdUnit(unit, 'restart');
 
-/** Runs a systemctl command on a unit. Faults: CLI_FORBIDDEN. */
+/** Runs a systemctl command on a unit. @throws CLI_FORBIDDEN. */
 export async function controlSystemdUnit(
   unit: SystemdUnit,
   verb: 'start' | 'stop' | 'restart' | 'enable' | 'disable',
@@ -78,13 +78,13 @@ export async function controlSystemdUnit(
   const { why } = await systemctl(unit, STOP_MS, '--no-ask-password', verb);
   if (why === undefined) return;
   const command = `systemctl ${unit.isOfUser ? '--user ' : ''}${verb} ${unit.name}`;
-  throw new Fault('CLI_FORBIDDEN', `systemd manages this node, and '${command}' failed: ${why}`, 'never');
+  throw new KontikiError('CLI_FORBIDDEN', `systemd manages this node, and '${command}' failed: ${why}`, 'never');
 }
 
-/** Makes systemd reload the machine's unit files. Faults: CLI_FORBIDDEN. */
+/** Makes systemd reload the machine's unit files. @throws CLI_FORBIDDEN. */
 export async function reloadSystemdUnits(): Promise<void> {
   const { why } = await call('systemctl', ['--no-ask-password', 'daemon-reload'], STOP_MS);
-  if (why !== undefined) throw new Fault('CLI_FORBIDDEN', `'systemctl daemon-reload' failed: ${why}`, 'never');
+  if (why !== undefined) throw new KontikiError('CLI_FORBIDDEN', `'systemctl daemon-reload' failed: ${why}`, 'never');
 }
 
 export interface SystemdUnitState {
@@ -96,10 +96,11 @@ export interface SystemdUnitState {
   isEnabled: boolean;
 }
 
-/** Reads the state of a unit. Faults: CLI_FORBIDDEN. */
+/** Reads the state of a unit. @throws CLI_FORBIDDEN. */
 export async function readSystemdUnitState(unit: SystemdUnit): Promise<SystemdUnitState> {
   const { stdout, why } = await systemctl(unit, STOP_MS, 'show', '--property=MainPID,ActiveState,UnitFileState');
-  if (why !== undefined) throw new Fault('CLI_FORBIDDEN', `'systemctl show ${unit.name}' failed: ${why}`, 'never');
+  if (why !== undefined)
+    throw new KontikiError('CLI_FORBIDDEN', `'systemctl show ${unit.name}' failed: ${why}`, 'never');
   return {
     pid: Number(/^MainPID=(\d+)$/m.exec(stdout)?.[1] ?? 0),
     isActive: !/^ActiveState=(inactive|failed)$/m.test(stdout),

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { isPair, isScalar, visit } from 'yaml';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { ambiguousNumberReadings, decodeText, describeAmbiguousNumber } from '#src/base/text.ts';
 import { parseSingleYamlDocument, type YamlDocument } from '#src/base/yaml-document.ts';
@@ -36,7 +36,7 @@ export function manifestFilesIn(path: string): string[] | undefined {
   return names.toSorted().map((name) => join(path, name));
 }
 
-/** Reads a settings file, including its comments. `what` names the file in messages. Faults: CONFIG_INVALID. */
+/** Reads a settings file, including its comments. `what` names the file in messages. @throws CONFIG_INVALID. */
 export function readSettingsDocument(path: string, what = 'the settings file'): YamlDocument {
   try {
     const parsed = readYamlFile(path);
@@ -45,11 +45,16 @@ export function readSettingsDocument(path: string, what = 'the settings file'): 
     parsed.document.toJS();
     return parsed;
   } catch (error) {
-    throw new Fault('CONFIG_INVALID', `${what} ${path} cannot be read: ${errorMessageOf(error)}`, 'never', error);
+    throw new KontikiError(
+      'CONFIG_INVALID',
+      `${what} ${path} cannot be read: ${errorMessageOf(error)}`,
+      'never',
+      error,
+    );
   }
 }
 
-/** Reads the value of a settings file. Faults: CONFIG_INVALID. */
+/** Reads the value of a settings file. @throws CONFIG_INVALID. */
 export const readSettingsFile = (path: string, what?: string): unknown =>
   readSettingsDocument(path, what).document.toJS();
 

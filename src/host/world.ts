@@ -2,7 +2,7 @@
 import { readdir } from 'node:fs/promises';
 import { cpus, freemem, totalmem } from 'node:os';
 import { join, resolve } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { TAR_ARCHIVES } from '#src/drivers/archives.ts';
 import { createClock } from '#src/drivers/clock.ts';

@@ -10,7 +10,7 @@ import { shortNodeGraceMs } from '#src/api/node-grace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodBeingDeleted } from '#src/api/pod-state.ts';
 import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf, hasOnlyClaimsAndOwnVolumes } from '#src/api/volume-binding.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { KubeletDependencies } from './parts.ts';
 import { deletePodFromApi } from './pod/pod-removal.ts';
@@ -62,7 +62,7 @@ export function createEngineOutagePodFencer(parts: {
 
   async function remove(pod: Pod): Promise<void> {
     if (!(await deletePodFromApi(kubelet, pod)))
-      throw new Fault('KUBELET_API', `the API did not remove the Pod ${pod.metadata.name}`, 'later');
+      throw new KontikiError('KUBELET_API', `the API did not remove the Pod ${pod.metadata.name}`, 'later');
   }
 
   async function abandon(pod: Pod): Promise<void> {

@@ -1,10 +1,10 @@
 /** Allocates the Pod addresses of one node from its range, except .0 and .1 (the node). Pure. */
 import { splitCidr, ipv4RangeSize, ipv4AtOffset } from '#src/base/cidr.ts';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { formatIpv4, ipv4ToNumber } from '#src/base/ip-numbers.ts';
 
 export interface PodIpAllocator {
-  /** Allocates an address; the same Pod always gets the same one. Faults: KUBELET_NO_ADDRESS. */
+  /** Allocates an address; the same Pod always gets the same one. @throws KUBELET_NO_ADDRESS. */
   take(podUid: string): string;
   /** Takes over the address of a sandbox that kept running across a restart. */
   adopt(podUid: string, ip: string): void;
@@ -39,7 +39,7 @@ export function createPodIpAllocator(podCidr: string): PodIpAllocator {
         byPod.set(podUid, offset);
         return formatIpv4(base + offset);
       }
-      throw new Fault('KUBELET_NO_ADDRESS', `all ${size - 3} Pod addresses of ${podCidr} are in use`, 'later');
+      throw new KontikiError('KUBELET_NO_ADDRESS', `all ${size - 3} Pod addresses of ${podCidr} are in use`, 'later');
     },
     adopt(podUid, address) {
       const offset = ipv4ToNumber(address) - base;

@@ -9,7 +9,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
 import { addResourceAmounts, nodeAllocatable, podRequests, type ResourceAmounts } from '#src/api/pod-requests.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { isCriticalPod } from './preemption.ts';
 import { checkSysctls } from './spec/sandbox-spec.ts';
 import { isStaticPod } from './static-pods.ts';
@@ -54,7 +54,7 @@ function refusedSysctl(pod: Pod): PodAdmissionRejection | undefined {
     checkSysctls(pod);
     return undefined;
   } catch (error) {
-    if (!isFault(error, 'KUBELET_SYSCTL')) throw error;
+    if (!isKontikiError(error, 'KUBELET_SYSCTL')) throw error;
     return { reason: 'SysctlForbidden', message: errorMessageOf(error) };
   }
 }

@@ -8,7 +8,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { checkPodAdmission, type PodAdmissionRejection } from './admission-rules.ts';
 import { allocatableOf, type KubeletConfig } from './config.ts';
 import type { AdmissionCandidate, AdmitPod, KubeletDependencies } from './parts.ts';

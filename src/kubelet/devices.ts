@@ -13,7 +13,7 @@ import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { DevicePlugins } from './device-plugins/device-plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -40,7 +40,7 @@ export const NO_DRA_DEVICES: DraDevicesByClaim = new Map();
 export interface DraDeviceDrivers {
   register(plugin: PluginInfo): Promise<void>;
   gone(plugin: PluginInfo): void;
-  /** Prepares the devices of a Pod's claims. Idempotent. Faults: KUBELET_DEVICES. */
+  /** Prepares the devices of a Pod's claims. Idempotent. @throws KUBELET_DEVICES. */
   prepare(pod: Pod): Promise<DraDevicesByClaim>;
   /** Releases the devices of a Pod that has terminated. */
   unprepare(podUid: string): Promise<void>;
@@ -80,14 +80,14 @@ export function createDraDeviceDrivers(options: {
     const plugin = drivers.get(driver);
     if (plugins !== undefined && plugin !== undefined) return { plugin, plugins };
     const why = `DRA driver ${driver} is not registered on ${nodeName}: the Pod waits until the driver of the device runs there`;
-    throw new Fault('KUBELET_DEVICES', why, 'later');
+    throw new KontikiError('KUBELET_DEVICES', why, 'later');
   };
   const call = async (driver: string, method: string, claim: Note['claim']): Promise<Prepared['claims'][string]> => {
     const found = pluginOf(driver);
     const request = { claims: [claim] };
     const answer = (await found.plugins.call(found.plugin, `${SERVICE}/${method}`, request, CALL_MS)) as Prepared;
     const own = answer.claims[claim.uid] ?? { devices: [], error: `the driver ${driver} said nothing of the claim` };
-    if (own.error) throw new Fault('KUBELET_DEVICES', `claim ${claim.name}: ${own.error}`, 'later');
+    if (own.error) throw new KontikiError('KUBELET_DEVICES', `claim ${claim.name}: ${own.error}`, 'later');
     return own;
   };
   const idOf = ({ podUid, driver, claim }: Note): string => `devices.${podUid}.${claim.uid}.${driver}`;
@@ -115,7 +115,11 @@ export function createDraDeviceDrivers(options: {
     async register(plugin) {
       if (plugin.type === 'DevicePlugin') return await devicePlugins?.register(plugin);
       if (!plugin.versions.includes(VERSION))
-        throw new Fault('KUBELET_PLUGIN', `${VERSION} is spoken here, not ${plugin.versions.join(', ')}`, 'never');
+        throw new KontikiError(
+          'KUBELET_PLUGIN',
+          `${VERSION} is spoken here, not ${plugin.versions.join(', ')}`,
+          'never',
+        );
       drivers.set(plugin.name, plugin);
       await Promise.resolve();
     },
@@ -180,7 +184,7 @@ export function cdiDevicesOfContainer({ resources }: Container, devices: DraDevi
 
 async function reservedClaim(client: Client, pod: Pod, key: string | undefined): Promise<ResourceClaim> {
   const refuse = (why: string): never => {
-    throw new Fault('KUBELET_DEVICES', why, 'later');
+    throw new KontikiError('KUBELET_DEVICES', why, 'later');
   };
   const { namespace = '', uid = '' } = pod.metadata;
   if (key === undefined) return refuse('failed to create a claim from its template; retrying');

@@ -5,7 +5,7 @@
  * Owns: this node's copy of the list, its receipts, and every change of a loaded image's name in the engine.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -44,11 +44,11 @@ export interface ImageInstaller {
    * name.
    */
   find(wanted: { image: string; namespace: string }, isFresh?: boolean): Promise<LoadedImage | undefined>;
-  /** Rereads the cluster's list of loaded images. Faults: ApiError. */
+  /** Rereads the cluster's list of loaded images. @throws ApiError. */
   refresh(): Promise<readonly LoadedImage[]>;
-  /** Installs an image, and returns true if it had to be fetched. Faults: RUNTIME_IMAGE_PULL. */
+  /** Installs an image, and returns true if it had to be fetched. @throws RUNTIME_IMAGE_PULL. */
   install(image: LoadedImage): Promise<boolean>;
-  /** Installs an image of the list from an archive, as from a backup, unless it is there. Faults: RUNTIME_IMAGE_LOAD. */
+  /** Installs an image of the list from an archive, as from a backup, unless it is there. @throws RUNTIME_IMAGE_LOAD. */
   installFrom(image: LoadedImage, archive: AsyncIterable<Uint8Array>): Promise<void>;
   /** Loads an archive into this node, and adds its images to the list under the names that `choose` gives them. */
   add(
@@ -128,11 +128,11 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     }
   }
 
-  /** The engine's id of an image that was just loaded. Faults: RUNTIME_IMAGE_LOAD. */
+  /** The engine's id of an image that was just loaded. @throws RUNTIME_IMAGE_LOAD. */
   async function idOf(name: string): Promise<string> {
     const held = findImage(await runtime.listImages(), name);
     if (held === undefined)
-      throw new Fault('RUNTIME_IMAGE_LOAD', `the engine took ${name} and does not have it`, 'never');
+      throw new KontikiError('RUNTIME_IMAGE_LOAD', `the engine took ${name} and does not have it`, 'never');
     return held.id;
   }
 
@@ -150,9 +150,9 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     const { digest } = image;
     const choose: ArchivedImageChooser = async (found) => {
       if (!found.some((one) => one.digest === digest))
-        throw new Fault('KUBELET_NO_IMAGE', `${source} gave another image`, 'never');
+        throw new KontikiError('KUBELET_NO_IMAGE', `${source} gave another image`, 'never');
       if (!isSameLoad(listed(name), image))
-        throw new Fault('RUNTIME_IMAGE_PULL', `${image.name} was loaded again or removed meanwhile`, 'later');
+        throw new KontikiError('RUNTIME_IMAGE_PULL', `${image.name} was loaded again or removed meanwhile`, 'later');
       return await Promise.resolve([{ digest, names: [name] }]);
     };
     await loadInTurn(archive, choose, async () => note(image, await idOf(name)));
@@ -168,11 +168,11 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
         const wanted = { image: loadedImageEngineName(image), digest: image.digest };
         return await withImageArchive(options, { node, wanted }, (archive) => loadListed(image, archive, node));
       } catch (error) {
-        if (isFault(error, 'RUNTIME_IMAGE_PULL')) throw error;
-        if (!isFault(error, 'KUBELET_NO_IMAGE')) why = `from ${node}: ${errorMessageOf(error)}`;
+        if (isKontikiError(error, 'RUNTIME_IMAGE_PULL')) throw error;
+        if (!isKontikiError(error, 'KUBELET_NO_IMAGE')) why = `from ${node}: ${errorMessageOf(error)}`;
       }
     }
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_IMAGE_PULL',
       `${FIXED_TEXTS.loadedImageMissing} ${image.name} (${image.digest}): ${why}`,
       'later',
@@ -229,7 +229,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     async installFrom(image, archive) {
       await refresh();
       await install(image).catch(async (error: unknown) => {
-        if (!isFault(error, 'RUNTIME_IMAGE_PULL')) throw error;
+        if (!isKontikiError(error, 'RUNTIME_IMAGE_PULL')) throw error;
         await loadListed(image, archive, 'the archive');
       });
     },

@@ -4,7 +4,7 @@
  * Owns: the stream `kubelet.image.save`, and the authorization of requests on it.
  */
 import type { SubjectAccessReview } from '#src/api/objects/access.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { fullImageName, imageRepositoryOf } from '#src/base/image-reference.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { ImagePullCredentialSource, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
@@ -57,8 +57,8 @@ export function findImage(images: readonly ListedImage[], image: string): (Liste
 }
 
 /**
- * Opens the archive of an image on a node, which may be this one, and passes it to `take`. Faults: KUBELET_NO_IMAGE,
- * WIRE_*.
+ * Opens the archive of an image on a node, which may be this one, and passes it to `take`.
+ * @throws KUBELET_NO_IMAGE, WIRE_*.
  */
 export async function withImageArchive<T>(
   { peers, runtime }: { peers: Peers; runtime: Runtime },
@@ -90,14 +90,14 @@ export async function withImageArchive<T>(
   }
 }
 
-/** The id of the image to send for a request, if the requester may have it. Faults: KUBELET_NO_IMAGE. */
+/** The id of the image to send for a request, if the requester may have it. @throws KUBELET_NO_IMAGE. */
 async function idToGive(
   runtime: Runtime,
   node: string,
   { image, digest, id, for: asking }: ImageTransferRequest,
 ): Promise<string> {
   const images = await runtime.listImages();
-  const missing = new Fault('KUBELET_NO_IMAGE', `${node} has no image ${image}`, 'never');
+  const missing = new KontikiError('KUBELET_NO_IMAGE', `${node} has no image ${image}`, 'never');
   if (digest !== undefined) {
     const receipts = [...(runtime.imageReceipts?.all.values() ?? [])];
     const receipt = receipts.find((one) => one.digest === digest && findImage(images, one.imageId) !== undefined);
@@ -116,10 +116,10 @@ async function idToGive(
  * Serves the other nodes' image streams: requests for an image, and images pushed by a server of an earlier release.
  */
 export function serveImageTransfers(peers: Peers, runtime: Runtime, client: Pick<Client, 'create'>): void {
-  /** Validates a request header. Faults: KUBELET_IMAGE. */
+  /** Validates a request header. @throws KUBELET_IMAGE. */
   function wantedIn(header: unknown): ImageTransferRequest {
     if (findInvalidField(header, WANTED) !== undefined)
-      throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
+      throw new KontikiError('KUBELET_IMAGE', 'an image has a name', 'never');
     return header as ImageTransferRequest;
   }
 
@@ -135,7 +135,7 @@ export function serveImageTransfers(peers: Peers, runtime: Runtime, client: Pick
     // A node that has rejoined is named NAME.2 on the links.
     const [node = ''] = from.split('.');
     if (asking !== 'all' && !(await mayRead(client, node, asking)))
-      throw new Fault(
+      throw new KontikiError(
         'KUBELET_RIGHTS',
         `no Pod of ${from} uses the ${asking.kind} ${asking.namespace}/${asking.name}`,
         'never',

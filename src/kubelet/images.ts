@@ -5,7 +5,7 @@
  * streams).
  */
 import { fanOut } from '#src/base/fan-out.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { classifyImagePullFailure, fullImageName } from '#src/base/image-reference.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -64,14 +64,14 @@ export interface ClusterImageDistributor {
   /** The installer of loaded images; absent if this node's runtime has no images. */
   readonly installer: ImageInstaller | undefined;
   list(): Promise<NodeImages[]>;
-  /** Loads an archive into this node and all others. Faults: KUBELET_IMAGE, RUNTIME_IMAGE_LOAD, ApiError. */
+  /** Loads an archive into this node and all others. @throws KUBELET_IMAGE, RUNTIME_IMAGE_LOAD, ApiError. */
   load(
     archive: AsyncIterable<Uint8Array>,
     options?: ImageLoadOptions,
   ): Promise<{ images: string[]; architectures: string[]; deliveries: NodeImageDeliveryResult[] }>;
-  /** Distributes an image that some node has, preferring this node's. Faults: KUBELET_NO_IMAGE, and those of `load`. */
+  /** Distributes an image that some node has, preferring this node's. @throws KUBELET_NO_IMAGE, and those of `load`. */
   push(image: string): Promise<NodeImageDeliveryResult[]>;
-  /** Removes a name from the list of loaded images and from all nodes. Faults: KUBELET_NO_IMAGE. */
+  /** Removes a name from the list of loaded images and from all nodes. @throws KUBELET_NO_IMAGE. */
   remove(image: string, namespace?: string): Promise<NodeImageDeliveryResult[]>;
   /**
    * Fetches an image from another node for a Pod with these credentials, provided that all nodes with this name have
@@ -108,7 +108,7 @@ export function createClusterImageDistributor(options: {
   function requireInstaller(): ImageInstaller {
     if (installer !== undefined) return installer;
     const why = `the runtime of ${peers.self} has no images; run the node with docker or containerd ('kontiki doctor' says how)`;
-    throw new Fault('RUNTIME_UNSUPPORTED', why, 'never');
+    throw new KontikiError('RUNTIME_UNSUPPORTED', why, 'never');
   }
 
   const list = coalesceCalls(async (): Promise<NodeImages[]> => {
@@ -163,7 +163,8 @@ export function createClusterImageDistributor(options: {
   peers.onRequest('kubelet.image.remove', async (_from, name) => await removeHere(nameIn(name)));
   peers.onRequest('kubelet.image.install', async (_from, name): Promise<NodeImageDeliveryResult['result']> => {
     const image = (await requireInstaller().refresh()).find((one) => loadedImageEngineName(one) === name);
-    if (image === undefined) throw new Fault('KUBELET_NO_IMAGE', `${nameIn(name)} was removed meanwhile`, 'never');
+    if (image === undefined)
+      throw new KontikiError('KUBELET_NO_IMAGE', `${nameIn(name)} was removed meanwhile`, 'never');
     return (await requireInstaller().install(image)) ? 'given' : 'there';
   });
 
@@ -171,7 +172,7 @@ export function createClusterImageDistributor(options: {
     const nodes = connected();
     const { answers, away } = await fanOut(nodes, (node) => peers.request(node, method, name, { timeoutMs }));
     const whyOf = (error: unknown): string =>
-      isFault(error, 'WIRE_NO_METHOD') ? 'it runs an earlier release; upgrade it' : errorMessageOf(error);
+      isKontikiError(error, 'WIRE_NO_METHOD') ? 'it runs an earlier release; upgrade it' : errorMessageOf(error);
     return [
       ...answers.map(({ node, answer }): NodeImageDeliveryResult => ({
         node,
@@ -219,10 +220,10 @@ export function createClusterImageDistributor(options: {
       const holders = await holdersOf(image);
       const source = holders.find(({ node }) => node === peers.self) ?? holders.find(({ node }) => isServer(node));
       if (source === undefined)
-        throw new Fault('KUBELET_NO_IMAGE', `no server has an image ${image}; see: kontiki image ls`, 'never');
+        throw new KontikiError('KUBELET_NO_IMAGE', `no server has an image ${image}; see: kontiki image ls`, 'never');
       if (source.node !== peers.self && holders.some(({ id }) => id !== source.id)) {
         const why = `the nodes have different images named ${image}; on the machine with the right one run: docker save ${image} | kontiki image load -`;
-        throw new Fault('KUBELET_NO_IMAGE', why, 'never');
+        throw new KontikiError('KUBELET_NO_IMAGE', why, 'never');
       }
       const from = { node: source.node, wanted: { image, id: source.id } };
       return (await withImageArchive(options, from, (archive) => load(archive, { name: image }))).deliveries;
@@ -246,7 +247,7 @@ export function createClusterImageDistributor(options: {
       const deliveries = [own, ...(await askOthers('kubelet.image.remove', name, REMOVE_MS))];
       if (isListed || deliveries.some(({ result }) => result === 'removed' || result === 'failed')) return deliveries;
       const where = namespace === undefined ? 'the cluster' : `the namespace ${namespace}`;
-      throw new Fault('KUBELET_NO_IMAGE', `${where} has no image ${image}; see: kontiki image ls`, 'never');
+      throw new KontikiError('KUBELET_NO_IMAGE', `${where} has no image ${image}; see: kontiki image ls`, 'never');
     },
     async fetch(image, logins) {
       if (installer === undefined) return undefined;
@@ -266,7 +267,7 @@ export function createClusterImageDistributor(options: {
             log.info('got an image from another node', { image, id, node });
             return { node, name };
           } catch (error) {
-            if (!isFault(error, 'KUBELET_NO_IMAGE'))
+            if (!isKontikiError(error, 'KUBELET_NO_IMAGE'))
               log.debug('failed to fetch an image from another node', { image, node, error: errorMessageOf(error) });
           }
         }
@@ -277,16 +278,16 @@ export function createClusterImageDistributor(options: {
 }
 
 function nameIn(payload: unknown): string {
-  if (!boundedStringCheck(1024)(payload)) throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
+  if (!boundedStringCheck(1024)(payload)) throw new KontikiError('KUBELET_IMAGE', 'an image has a name', 'never');
   return payload as string;
 }
 
 /**
- * The images of an archive with the names that they will get. `isOwn` is true if the node chose the name. Faults:
- * KUBELET_IMAGE.
+ * The images of an archive with the names that they will get. `isOwn` is true if the node chose the name.
+ * @throws KUBELET_IMAGE.
  */
 function namedImages(found: ArchivedImage[], name: string | undefined, { isOwn = false } = {}): ArchivedImage[] {
-  const refusal = (why: string): Fault => new Fault('KUBELET_IMAGE', why, 'never');
+  const refusal = (why: string): KontikiError => new KontikiError('KUBELET_IMAGE', why, 'never');
   if (name !== undefined && found.length > 1)
     throw refusal(`the archive has ${found.length} images, and --name can name only one`);
   const named = found.map(({ digest, names }) => ({ digest, names: name === undefined ? names : [name] }));

@@ -4,7 +4,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import type { KubeletDependencies } from './parts.ts';

@@ -7,7 +7,7 @@ import { shortNodeGraceMs } from '#src/api/node-grace.ts';
 import { formatMicroTime } from '#src/api/object.ts';
 import type { Lease } from '#src/api/objects/namespace.ts';
 import { LEASES } from '#src/api/resources.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -67,7 +67,9 @@ export function createNodeLeaseRenewalLoop(options: {
       // the next renewal does not wait for it.
       const late = Promise.withResolvers<never>();
       const timer = clock.after(intervalMs, () =>
-        late.reject(new Fault('KUBELET_LEASE_LATE', `the Lease was not renewed within ${intervalMs} ms`, 'later')),
+        late.reject(
+          new KontikiError('KUBELET_LEASE_LATE', `the Lease was not renewed within ${intervalMs} ms`, 'later'),
+        ),
       );
       try {
         await Promise.race([renew(seconds), late.promise]);

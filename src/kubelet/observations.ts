@@ -2,7 +2,7 @@
  * Observes a Pod of this node for `kontiki why`: whether it listens at some ports, how full its claims are, whether it keeps
  * data beside them, and the last lines of a container's log. Nothing is measured until a server asks.
  */
-import { causeCodeOf, Fault } from '#src/base/fault.ts';
+import { causeCodeOf, KontikiError } from '#src/base/errors.ts';
 import { deepestMountOf } from '#src/base/mount-paths.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -106,7 +106,7 @@ export function servePodObservations(
 
   options.peers.onRequest(OBSERVE_POD_RPC, async (_from, payload): Promise<PodObservation> => {
     const invalid = findInvalidField(payload, REQUEST);
-    if (invalid !== undefined) throw new Fault('KUBELET_OBSERVE', `the field ${invalid} is not valid`, 'never');
+    if (invalid !== undefined) throw new KontikiError('KUBELET_OBSERVE', `the field ${invalid} is not valid`, 'never');
     const { uid, ports, claims, log } = payload as PodObservationRequest & { uid: string };
     const worker = options.workerOf(uid);
     if (worker === undefined) return {};

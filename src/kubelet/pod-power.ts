@@ -28,7 +28,7 @@ export class PodPowerSwitch {
     this.#parts = parts;
   }
 
-  /** Kills the Pod's containers, and unmounts its volumes. Faults: those of the runtime and of the volumes' drivers. */
+  /** Kills the Pod's containers, and unmounts its volumes. @throws those of the runtime and of the volumes' drivers. */
   async switchOff(podUid: string): Promise<void> {
     const { workers, sync, kubelet } = this.#parts;
     sync.hold(podUid);

@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { PODS } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop, pause, type PeriodicLoop } from '#src/base/loop.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Informer } from '#src/client/informer.ts';

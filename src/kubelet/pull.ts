@@ -4,7 +4,7 @@
  */
 import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { IMAGE_ALREADY_ON_NODE_HINT } from '#src/base/image-reference.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { EnsuredImage, RegistryCredentials } from '#src/base/ports/runtime.ts';
@@ -74,7 +74,7 @@ export async function ensurePodImage(kubelet: KubeletDependencies, wish: PodImag
     return done;
   } catch (error) {
     if (policy !== 'Never') report();
-    if (!isFault(error, 'RUNTIME_IMAGE_PULL') && !isFault(error, 'RUNTIME_IMAGE_NEVER_PULL')) throw error;
+    if (!isKontikiError(error, 'RUNTIME_IMAGE_PULL') && !isKontikiError(error, 'RUNTIME_IMAGE_NEVER_PULL')) throw error;
     return await withoutRegistry(kubelet, wish, { error, credentials });
   } finally {
     timer?.cancel();
@@ -102,7 +102,7 @@ async function useLoaded({ images, runtime }: KubeletDependencies, loaded: Loade
 async function withoutRegistry(
   kubelet: KubeletDependencies,
   wish: PodImageRequest,
-  { error, credentials }: { error: Fault; credentials: RegistryCredentials[] },
+  { error, credentials }: { error: KontikiError; credentials: RegistryCredentials[] },
 ): Promise<PodImage> {
   const { runtime, images } = kubelet;
   const { image, policy, event, replaced } = wish;
@@ -120,7 +120,7 @@ async function withoutRegistry(
       if (isPinned || (replaced?.image === image && ids.includes(replaced.imageId))) return here;
     }
     if ((here ?? loaded) !== undefined)
-      throw new Fault(error.code, `${error.message}; ${IMAGE_ALREADY_ON_NODE_HINT}`, error.retry, error);
+      throw new KontikiError(error.code, `${error.message}; ${IMAGE_ALREADY_ON_NODE_HINT}`, error.retry, error);
     if (!isPinned) throw error;
   }
   if (!isAway) throw error;
@@ -151,7 +151,7 @@ async function ifHere(
   const findPresentImage = async (logins: RegistryCredentials[]): Promise<EnsuredImage | 'private' | undefined> =>
     await kubelet.runtime
       .ensureImage(image, 'Never', logins)
-      .catch((error: unknown) => (isFault(error, 'RUNTIME_IMAGE_PRIVATE') ? 'private' : undefined)); // A private image is tried again with credentials.
+      .catch((error: unknown) => (isKontikiError(error, 'RUNTIME_IMAGE_PRIVATE') ? 'private' : undefined)); // A private image is tried again with credentials.
   const there = await findPresentImage([]);
   if (there !== 'private' || !hasSecrets) return there;
   const local = kubelet.references(pod.metadata.namespace ?? '', { isLocal: true });

@@ -14,7 +14,7 @@ import { createResourceUsageMeter, serveResourceUsage } from './stats/usage.ts';
 import { createStatsHandler, type NodeStatsOptions } from './stats/stats.ts';
 import type { PodWorkers } from './workers.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { findInvalidField, boundedStringCheck } from '#src/base/shape.ts';
 import type { DialedConnection, Runtime, ExecSession } from '#src/base/ports/runtime.ts';
 import type { PodWorker } from './pod/pod-worker.ts';
@@ -131,7 +131,8 @@ export function serveKubeletHttpPaths(options: {
   settings?: () => object;
 }): void {
   options.peers.onRequest('kubelet.path', async (_from, payload): Promise<NodePathAnswer> => {
-    if (findInvalidField(payload, PATH) !== undefined) throw new Fault('KUBELET_PATH', 'a path is a string', 'never');
+    if (findInvalidField(payload, PATH) !== undefined)
+      throw new KontikiError('KUBELET_PATH', 'a path is a string', 'never');
     const { path } = payload as { path: string };
     if (path === '/healthz' || path.startsWith('/healthz/')) return text(200, 'ok');
     if (path === '/pods' || path === '/pods/') return podList(options.pods());
@@ -181,11 +182,11 @@ export function servePodDials(options: {
     const worker = options.workerOf(header.namespace, header.pod);
     const isOther = worker !== undefined && header.uid !== '' && worker.uid !== header.uid;
     if (worker?.sandboxId === undefined || isOther)
-      throw new Fault('KUBELET_NO_POD', `pod "${header.pod}" is not running on this node`, 'never');
+      throw new KontikiError('KUBELET_NO_POD', `pod "${header.pod}" is not running on this node`, 'never');
     if (!Number.isInteger(header.port) || header.port < 1 || header.port > 65_535)
-      throw new Fault('KUBELET_PORT', `port ${header.port} is not between 1 and 65535`, 'never');
+      throw new KontikiError('KUBELET_PORT', `port ${header.port} is not between 1 and 65535`, 'never');
     if (open >= CONNECTIONS_MAX)
-      throw new Fault('KUBELET_BUSY', `${CONNECTIONS_MAX} connections into pods are open on this node`, 'later');
+      throw new KontikiError('KUBELET_BUSY', `${CONNECTIONS_MAX} connections into pods are open on this node`, 'later');
     open += 1;
     try {
       const connection = await options.runtime.dial(worker.sandboxId, header.port, { tls: header.tls ?? false });
@@ -212,7 +213,7 @@ export function servePodDials(options: {
     const asked = validateStreamHeader('dial', header);
     const why = options.refusalOfAgent === undefined ? 'this node has no Services' : options.refusalOfAgent(asked);
     if (why !== undefined)
-      throw new Fault(
+      throw new KontikiError(
         'KUBELET_RIGHTS',
         `agent ${from} may not connect to port ${asked.port} of pod "${asked.pod}": ${why}`,
         'never',
@@ -258,10 +259,11 @@ export function serveContainerStreams(options: {
 
   function containerOf(header: { namespace: string; pod: string; container: string }): TrackedContainer {
     const worker = options.workerOf(header.namespace, header.pod);
-    if (!worker) throw new Fault('KUBELET_NO_POD', `pod "${header.pod}" is not on this node (any more)`, 'never');
+    if (!worker)
+      throw new KontikiError('KUBELET_NO_POD', `pod "${header.pod}" is not on this node (any more)`, 'never');
     const tracked = worker.containerNamed(header.container);
     if (!tracked)
-      throw new Fault(
+      throw new KontikiError(
         'KUBELET_NO_CONTAINER',
         `container ${header.container} is not valid for pod ${header.pod}`,
         'never',
@@ -280,7 +282,7 @@ export function serveContainerStreams(options: {
       const why = header.previous
         ? `${FIXED_TEXTS.noPreviousContainer} container "${header.container}" in pod "${header.pod}" not found`
         : `container "${header.container}" in pod "${header.pod}" is waiting to start: ${state.context.reason || 'ContainerCreating'}`;
-      throw new Fault('KUBELET_NO_LOG', why, 'never');
+      throw new KontikiError('KUBELET_NO_LOG', why, 'never');
     }
     const sinceMs =
       header.sinceTime !== undefined
@@ -303,7 +305,7 @@ export function serveContainerStreams(options: {
   async function serveExec(header: ExecStreamHeader, stream: ByteStream): Promise<void> {
     const { current } = containerOf(header);
     if (current?.state !== 'running')
-      throw new Fault(
+      throw new KontikiError(
         'KUBELET_NOT_RUNNING',
         `container ${header.container} of pod ${header.pod} is not running`,
         'never',

@@ -6,7 +6,7 @@
  */
 import { controllerOf } from '#src/api/object.ts';
 import { isPodBeingDeleted, isPodReady } from '#src/api/pod-state.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { NodeObjectUpdater } from './node-object.ts';
 import type { KubeletDependencies } from './parts.ts';

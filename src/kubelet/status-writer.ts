@@ -6,7 +6,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Client, Write } from '#src/client/client.ts';

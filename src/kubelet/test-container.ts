@@ -5,7 +5,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
@@ -32,7 +32,7 @@ export interface SelfTestContainerOutcome {
 }
 
 export interface SelfTestContainer {
-  /** Resolves when the container has ended and is removed. One call at a time. Faults: those of the runtime, KUBELET_NO_ADDRESS. */
+  /** Resolves when the container has ended and is removed. One call at a time. @throws those of the runtime, KUBELET_NO_ADDRESS. */
   run(request: SelfTestContainerRequest): Promise<SelfTestContainerOutcome>;
   isHidden: (podUid: string) => boolean;
   /** Aborts the current run and resolves when its container has been removed. No further run can start. */
@@ -56,7 +56,7 @@ export function createSelfTestContainer(parts: {
   let isStopped = false;
 
   function requireRunning(): void {
-    if (isStopped) throw new Fault('RUNTIME_UNAVAILABLE', 'the node is stopping', 'later');
+    if (isStopped) throw new KontikiError('RUNTIME_UNAVAILABLE', 'the node is stopping', 'later');
   }
 
   async function exitCodeOf(id: string): Promise<number | undefined> {
@@ -66,7 +66,7 @@ export function createSelfTestContainer(parts: {
       if (state === 'exited') return exitCode;
       await pause(parts.kubelet().clock, POLL_MS);
     }
-    throw new Fault('RUNTIME_START_FAILED', `it did not end within ${RUN_MS_MAX / 1000} s`, 'later');
+    throw new KontikiError('RUNTIME_START_FAILED', `it did not end within ${RUN_MS_MAX / 1000} s`, 'later');
   }
 
   async function outputOf(id: string): Promise<string> {

@@ -15,7 +15,7 @@ import {
   isAlias,
 } from 'yaml';
 import { sumDurationMs } from '#src/base/durations.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { nearestNameHint } from '#src/base/nearest-name.ts';
 import { ambiguousNumberReadings, describeAmbiguousNumber } from '#src/base/text.ts';
 import { parseSingleYamlDocument } from '#src/base/yaml-document.ts';
@@ -41,12 +41,12 @@ export class YamlSource {
   /** A set, since a field may be read twice. */
   readonly #mistakes = new Set<string>();
 
-  /** Parses the YAML text. Faults: LAB_FILE if it is not valid YAML or is too long. */
+  /** Parses the YAML text. @throws LAB_FILE if it is not valid YAML or is too long. */
   constructor(path: string, text: string) {
     this.path = path;
     this.text = text;
     if (text.length > EXPERIMENT_CHARACTERS_MAX)
-      throw new Fault(
+      throw new KontikiError(
         'LAB_FILE',
         `${path} has ${text.length} characters; an experiment has at most ${EXPERIMENT_CHARACTERS_MAX}`,
         'never',
@@ -77,12 +77,12 @@ export class YamlSource {
     return this.#lines.linePos(offset).line;
   }
 
-  /** Throws all errors collected so far, if there are any. Faults: LAB_FILE. */
+  /** Throws all errors collected so far, if there are any. @throws LAB_FILE. */
   end(): void {
     if (this.#mistakes.size === 0) return;
     const more = this.#mistakes.size - MISTAKES_TOLD;
     const told = [...this.#mistakes.values().take(MISTAKES_TOLD), ...(more > 0 ? [`and ${more} more`] : [])];
-    throw new Fault('LAB_FILE', told.join('\n'), 'never');
+    throw new KontikiError('LAB_FILE', told.join('\n'), 'never');
   }
 }
 

@@ -35,7 +35,7 @@ export class TraceViewer {
   /** Handles a key, given by its terminal name. Returns false if the user has quit. */
   press(key: string): boolean {
     const last = this.#rows.length - 1;
-    const isFault = ({ step }: TraceRow): boolean => step.type === 'fault';
+    const isKontikiError = ({ step }: TraceRow): boolean => step.type === 'fault';
     if (key === 'q' || key === 'escape' || key === 'ctrl+c') return false;
     if (key === 'right' || key === 'down' || key === 'space') this.#go(this.at + 1);
     if (key === 'left' || key === 'up') this.#go(this.at - 1);
@@ -43,8 +43,8 @@ export class TraceViewer {
     if (key === 'pageup') this.#go(this.at - FAR);
     if (key === 'g' || key === 'home') this.#go(0);
     if (key === 'G' || key === 'end') this.#go(last);
-    if (key === 'n') this.#jump(isFault, 1);
-    if (key === 'N') this.#jump(isFault, -1);
+    if (key === 'n') this.#jump(isKontikiError, 1);
+    if (key === 'N') this.#jump(isKontikiError, -1);
     if (key === 'v') {
       const verdict = this.#rows.findLastIndex(({ step }) => step.type === 'fault' && step.isVerdict === true);
       if (verdict >= 0) this.at = verdict;

@@ -1,9 +1,9 @@
 /** Sends requests to the nodes of a local cluster with the administrator's certificate from its kubeconfig. */
 import { existsSync } from 'node:fs';
 import { parse } from 'yaml';
-import { causeCodeOf, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { causeCodeOf, errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
-import { hasHttpStatus, HttpStatusFault, requestFailureReason } from '#src/base/http-faults.ts';
+import { hasHttpStatus, HttpStatusError, requestFailureReason } from '#src/base/http-errors.ts';
 import type { HttpOpenOptions, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { fetchHttpBuffered, fetchHttpStreamed } from '#src/drivers/http/client.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
@@ -32,18 +32,18 @@ interface KubeconfigFile {
 
 const decode = (base64: string): string => Buffer.from(base64, 'base64').toString('utf8');
 
-/** Reads the credentials of the administrator, or of the user of a remote cluster. Faults: CLI_NO_KUBECONFIG. */
+/** Reads the credentials of the administrator, or of the user of a remote cluster. @throws CLI_NO_KUBECONFIG. */
 export const readRequestCredentials = (layout: ClusterFileLayout): Credentials =>
   layout.remote === undefined ? readAdminCredentials(layout) : remoteCredentialsOf(layout.remote);
 
-/** Reads the administrator's credentials from the cluster's kubeconfig. Faults: CLI_NO_KUBECONFIG. */
+/** Reads the administrator's credentials from the cluster's kubeconfig. @throws CLI_NO_KUBECONFIG. */
 export function readAdminCredentials(
   layout: ClusterFileLayout,
 ): Record<'authorityPem' | 'certificatePem' | 'privateKeyPem', string> {
   if (layout.credentials !== undefined) return layout.credentials;
   if (!existsSync(layout.kubeconfig)) {
     requireServerDataDirectory(layout);
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NO_KUBECONFIG',
       `${layout.kubeconfig} is missing; 'kontiki up${dataFlagSuffix(layout.directory)}' writes it again`,
       'never',
@@ -52,7 +52,7 @@ export function readAdminCredentials(
   const { certificate, key, authority } = dataOf(layout.kubeconfig);
   if (certificate === undefined || key === undefined || authority === undefined) {
     const remedy = `the first node has another in its data directory (${layout.directory}/NODE/kubeconfig)`;
-    throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} names no cluster or no user; ${remedy}`, 'never');
+    throw new KontikiError('CLI_NO_KUBECONFIG', `${layout.kubeconfig} names no cluster or no user; ${remedy}`, 'never');
   }
   return { authorityPem: decode(authority), certificatePem: decode(certificate), privateKeyPem: decode(key) };
 }
@@ -105,14 +105,14 @@ function parseKubeconfigFast(text: string): KubeconfigData | undefined {
     : undefined;
 }
 
-/** Reads the certificate, key and CA fields of a kubeconfig file. Faults: CLI_NO_KUBECONFIG. */
+/** Reads the certificate, key and CA fields of a kubeconfig file. @throws CLI_NO_KUBECONFIG. */
 function dataOf(path: string): KubeconfigData {
   try {
     const text = readKubeconfigText(path);
     if (lastRead?.text !== text) lastRead = { text, data: parseKubeconfigFast(text) ?? parsedData(text) };
     return lastRead.data;
   } catch (error) {
-    throw new Fault('CLI_NO_KUBECONFIG', `${path} cannot be read: ${errorMessageOf(error)}`, 'never', error);
+    throw new KontikiError('CLI_NO_KUBECONFIG', `${path} cannot be read: ${errorMessageOf(error)}`, 'never', error);
   }
 }
 
@@ -138,7 +138,7 @@ export async function sendRequestToNode(
   return await request200(credentials, node, request).catch(() => undefined);
 }
 
-/** Sends a request to a node and returns the body of a 200 response. Faults: HTTP_*, CLI_REFUSED. */
+/** Sends a request to a node and returns the body of a 200 response. @throws HTTP_*, CLI_REFUSED. */
 async function request200(
   credentials: Credentials,
   node: TopologyNode,
@@ -157,7 +157,7 @@ async function request200(
   const answer = await fetchHttpBuffered(asked, { isKept: true });
   const said = JSON.parse(new TextDecoder().decode(answer.body)) as { message?: string };
   if (answer.status === 200) return said;
-  throw new HttpStatusFault(
+  throw new HttpStatusError(
     answer.status,
     'CLI_REFUSED',
     `the request was refused: ${said.message ?? `status ${answer.status}`}`,
@@ -216,15 +216,15 @@ async function fetchStatusesOnce(
       const answer = await request200(credentials, node, { method: 'GET', path: '/cluster/v1/status', ...wait });
       asked.answers.set(node.name, answer as KontikiNodeStatus);
     } catch (error) {
-      if (isFault(error, 'HTTP_UNREACHABLE')) return;
-      if (isFault(error, 'HTTP_TIMEOUT')) late.add(node.name);
+      if (isKontikiError(error, 'HTTP_UNREACHABLE')) return;
+      if (isKontikiError(error, 'HTTP_TIMEOUT')) late.add(node.name);
       const why = requestFailureReason(error);
-      if (isFault(error, 'HTTP_CERTIFICATE') && !/ALTNAME|EXPIRED|NOT_YET_VALID/.test(causeCodeOf(error)))
+      if (isKontikiError(error, 'HTTP_CERTIFICATE') && !/ALTNAME|EXPIRED|NOT_YET_VALID/.test(causeCodeOf(error)))
         odd.set(node.name, OTHER_CLUSTER_ADVICE);
       if (hasHttpStatus(error, 401, 403)) odd.set(node.name, WRONG_CLOCK_ADVICE);
       asked.troubles.set(
         node.name,
-        isFault(error, 'HTTP_CERTIFICATE') ? why + certificateAdvice(causeCodeOf(error), layout) : why,
+        isKontikiError(error, 'HTTP_CERTIFICATE') ? why + certificateAdvice(causeCodeOf(error), layout) : why,
       );
     }
   };
@@ -250,21 +250,21 @@ function certificateAdvice(tlsCode: string, { kubeconfig }: ClusterFileLayout): 
 }
 
 /** Creates the fault for when no node responds, with advice. `why` lists the error seen at each node, if known. */
-export function noNodeRespondsFault(
+export function noNodeRespondsError(
   { directory, remote }: ClusterFileLayout,
   shape: ClusterTopology,
   why: readonly string[] = [],
-): Fault {
+): KontikiError {
   const names = shape.nodes.map(({ name }) => name).join(', ');
   const seen = why.length === 0 ? '' : ` (${why.join('; ')})`;
   if (remote !== undefined)
-    return new Fault('CLI_NO_ANSWER', `${names}, the server of KUBECONFIG, does not answer${seen}`, 'later');
+    return new KontikiError('CLI_NO_ANSWER', `${names}, the server of KUBECONFIG, does not answer${seen}`, 'later');
   const isOne = shape.nodes.length === 1;
   const remedy = shape.partial
     ? `start ${isOne ? 'it' : 'one of them'} again ('kontiki up${dataFlagSuffix(directory)}' on this machine), or name another in the kubeconfig`
     : `'kontiki start ${isOne ? names : 'NAME'}' starts ${isOne ? 'it' : `one, '${CLUSTER_START_INVOCATION}' all of them`}`;
   const who = isOne ? `${names} does not answer` : `none of ${names} answers`;
-  return new Fault('CLI_NO_ANSWER', `${who}${seen}; ${remedy}`, 'later');
+  return new KontikiError('CLI_NO_ANSWER', `${who}${seen}; ${remedy}`, 'later');
 }
 
 /**
@@ -326,8 +326,8 @@ async function* oneByOne(layout: ClusterFileLayout, shape: ClusterTopology): Asy
 }
 
 /**
- * Tries the nodes one after another until one responds; a rejection counts as a response. Faults: CLI_NO_ANSWER,
- * CLI_REFUSED.
+ * Tries the nodes one after another until one responds; a rejection counts as a response.
+ * @throws CLI_NO_ANSWER, CLI_REFUSED.
  */
 export async function requestWithFailover(
   layout: ClusterFileLayout,
@@ -360,21 +360,21 @@ export async function requestWithFailover(
       if (answer.status === 200) return body;
       // A node answers 503 when it knows no leader; another node may know one.
       if (answer.status !== 503)
-        throw new HttpStatusFault(answer.status, 'CLI_REFUSED', body.message ?? `status ${answer.status}`, 'never');
+        throw new HttpStatusError(answer.status, 'CLI_REFUSED', body.message ?? `status ${answer.status}`, 'never');
       refusal ??= `${node.name} cannot now: ${body.message ?? 'status 503'}`;
     } catch (error) {
-      if (isFault(error, 'CLI_REFUSED')) throw error;
+      if (isKontikiError(error, 'CLI_REFUSED')) throw error;
       failures.push(`${node.name}: ${requestFailureReason(error)}`);
     }
   }
   if (refusal !== undefined) {
     const outage = await explainMissingLeader(layout, shape);
-    throw new Fault('CLI_NO_ANSWER', outage ?? [refusal, ...failures].join('; '), 'later');
+    throw new KontikiError('CLI_NO_ANSWER', outage ?? [refusal, ...failures].join('; '), 'later');
   }
-  throw noNodeRespondsFault(layout, shape, failures);
+  throw noNodeRespondsError(layout, shape, failures);
 }
 
-/** Reads an object. Undefined means that a node has said that it does not exist. Faults: CLI_NO_ANSWER, CLI_REFUSED. */
+/** Reads an object. Undefined means that a node has said that it does not exist. @throws CLI_NO_ANSWER, CLI_REFUSED. */
 export async function getIfExists(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
@@ -388,7 +388,7 @@ export async function getIfExists(
   }
 }
 
-/** Opens a streaming response from the first node that provides one. Faults: CLI_NO_ANSWER. */
+/** Opens a streaming response from the first node that provides one. @throws CLI_NO_ANSWER. */
 export async function openStreamWithFailover(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
@@ -412,16 +412,16 @@ export async function openStreamWithFailover(
       failures.push(`${node.name}: ${requestFailureReason(error)}`);
     }
   }
-  throw noNodeRespondsFault(layout, shape, failures);
+  throw noNodeRespondsError(layout, shape, failures);
 }
 
 /** Returns true if the node refused a request with this method because its release lacks the route. */
 export const isUnknownRoute = (error: unknown, method: string): boolean =>
-  isFault(error, 'CLI_REFUSED') && error.message.startsWith(`${FIXED_TEXTS.unknownRoute} ${method} `);
+  isKontikiError(error, 'CLI_REFUSED') && error.message.startsWith(`${FIXED_TEXTS.unknownRoute} ${method} `);
 
 /**
- * Like `requestWithFailover`, for requests that nodes of earlier releases do not support. Faults: CLI_OLDER_NODE if the responding
- * node runs an earlier release.
+ * Like `requestWithFailover`, for requests that nodes of earlier releases do not support.
+ * @throws CLI_OLDER_NODE if the responding node runs an earlier release.
  */
 export async function requestIfSupported(...asked: Parameters<typeof requestWithFailover>): Promise<unknown> {
   try {
@@ -429,6 +429,6 @@ export async function requestIfSupported(...asked: Parameters<typeof requestWith
   } catch (error) {
     if (!isUnknownRoute(error, asked[2].method)) throw error;
     const message = 'the responding node runs an earlier release, which does not support this; upgrade all nodes first';
-    throw new Fault('CLI_OLDER_NODE', message, 'later', error);
+    throw new KontikiError('CLI_OLDER_NODE', message, 'later', error);
   }
 }

@@ -19,7 +19,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { isNonEmptyFile, pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { type KubeconfigServer, listKubeconfigServers } from '#src/host/kubeconfig-file.ts';
 import { AGENT_STATUS_FILE, API_ADDRESS_FILE } from '#src/host/last-addresses.ts';
@@ -109,29 +109,33 @@ export function clusterFileLayoutOf(directory: string): ClusterFileLayout {
 }
 
 /**
- * Reads the topology of a local cluster, for commands that need the nodes' processes or files. Faults: CLI_NO_CLUSTER
- * if nothing was started in the directory, CLI_IN_CONTAINER, CLI_FORBIDDEN, CLI_SHAPE_BROKEN.
+ * Reads the topology of a local cluster, for commands that need the nodes' processes or files.
+ * @throws CLI_NO_CLUSTER if nothing was started in the directory, CLI_IN_CONTAINER, CLI_FORBIDDEN, CLI_SHAPE_BROKEN.
  */
 export function readLocalTopology(layout: ClusterFileLayout): ClusterTopology {
   if (!pathExistsOrThrow(layout.shapeFile)) {
     if (pathExistsOrThrow(layout.containerFile)) {
       const message = `the nodes of the cluster in ${layout.directory} run in a container, and this command needs them on the machine`;
-      throw new Fault('CLI_IN_CONTAINER', `${message}; name another directory with --data`, 'never');
+      throw new KontikiError('CLI_IN_CONTAINER', `${message}; name another directory with --data`, 'never');
     }
-    throw new Fault('CLI_NO_CLUSTER', `there is no cluster in ${layout.directory}${insteadOfCluster(layout)}`, 'never');
+    throw new KontikiError(
+      'CLI_NO_CLUSTER',
+      `there is no cluster in ${layout.directory}${insteadOfCluster(layout)}`,
+      'never',
+    );
   }
   if (!isNonEmptyFile(layout.shapeFile)) {
     const why = 'the machine lost power soon after the first start';
     const remedy =
       "run 'kontiki up' with the flags of the first start: it recreates the file and keeps the nodes' data";
-    throw new Fault('CLI_SHAPE_BROKEN', `${layout.shapeFile} is empty: ${why}; ${remedy}`, 'never');
+    throw new KontikiError('CLI_SHAPE_BROKEN', `${layout.shapeFile} is empty: ${why}; ${remedy}`, 'never');
   }
   try {
     return checkedShape(JSON.parse(readFileSync(layout.shapeFile, 'utf8')));
   } catch (error) {
     const remedy = 'restore it from a copy; the nodes and their data beside it do not need it';
     const message = `${layout.shapeFile}, which names the nodes and their ports, cannot be read: ${errorMessageOf(error)}`;
-    throw new Fault('CLI_SHAPE_BROKEN', `${message}; ${remedy}`, 'never', error);
+    throw new KontikiError('CLI_SHAPE_BROKEN', `${message}; ${remedy}`, 'never', error);
   }
 }
 
@@ -155,7 +159,7 @@ function checkedShape(shape: unknown): ClusterTopology {
   return shape as ClusterTopology;
 }
 
-/** Reads container.json. Faults: CLI_SHAPE_BROKEN. */
+/** Reads container.json. @throws CLI_SHAPE_BROKEN. */
 export function readNodeContainerInfo({ containerFile }: ClusterFileLayout): NodeContainerInfo {
   try {
     const record = JSON.parse(readFileSync(containerFile, 'utf8')) as Partial<NodeContainerInfo> | null;
@@ -165,14 +169,14 @@ export function readNodeContainerInfo({ containerFile }: ClusterFileLayout): Nod
   } catch (error) {
     const message = `${containerFile}, which names the container of the nodes, cannot be read: ${errorMessageOf(error)}`;
     const remedy = "restore it from a copy; 'docker volume ls --filter label=kontiki.data' lists the data of clusters";
-    throw new Fault('CLI_SHAPE_BROKEN', `${message}; ${remedy}`, 'never', error);
+    throw new KontikiError('CLI_SHAPE_BROKEN', `${message}; ${remedy}`, 'never', error);
   }
 }
 
 /**
  * Reads a cluster's topology, for commands that only send requests. The directory may hold a local cluster, or one node
- * of a multi-machine cluster; in that case commands contact that node and all others in its kubeconfig. Faults:
- * CLI_NO_KUBECONFIG, CLUSTER_IDENTITY_BROKEN, and those of `readLocalTopology`.
+ * of a multi-machine cluster; in that case commands contact that node and all others in its kubeconfig.
+ * @throws CLI_NO_KUBECONFIG, CLUSTER_IDENTITY_BROKEN, and those of `readLocalTopology`.
  */
 export function readClusterTopology(layout: ClusterFileLayout): ClusterTopology {
   if (layout.remote !== undefined) return remoteTopologyOf(layout.remote);
@@ -183,11 +187,11 @@ export function readClusterTopology(layout: ClusterFileLayout): ClusterTopology 
     requireServerDataDirectory(layout);
     const message = `${layout.directory} is the data directory of a node, and has no kubeconfig`;
     const remedy = 'the node writes one as soon as it is a member; or copy that of another node of the cluster there';
-    throw new Fault('CLI_NO_KUBECONFIG', `${message}; ${remedy}`, 'never');
+    throw new KontikiError('CLI_NO_KUBECONFIG', `${message}; ${remedy}`, 'never');
   }
   const servers = serversOf(layout.kubeconfig);
   const [first] = servers;
-  if (first === undefined) throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} names no server`, 'never');
+  if (first === undefined) throw new KontikiError('CLI_NO_KUBECONFIG', `${layout.kubeconfig} names no server`, 'never');
   const ownFile = join(layout.directory, API_ADDRESS_FILE);
   const own = pathExistsOrThrow(ownFile) ? readFileSync(ownFile, 'utf8').trim() : first.address;
   const name = nameIn(identity);
@@ -199,7 +203,7 @@ export function readClusterTopology(layout: ClusterFileLayout): ClusterTopology 
 function remoteTopologyOf({ server }: RemoteClusterAccess): ClusterTopology {
   const address = /^https:\/\/([^\s/]+)$/.exec(server)?.[1];
   if (address === undefined)
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NO_KUBECONFIG',
       `the server of KUBECONFIG is '${server}'; it must be https://HOST:PORT`,
       'never',
@@ -207,23 +211,28 @@ function remoteTopologyOf({ server }: RemoteClusterAccess): ClusterTopology {
   return { version: 1, sharedPort: 0, runtime: 'auto', nodes: [nodeAt(address, address)], partial: true };
 }
 
-/** Rejects an agent's data directory, which contains no administrator credentials. Faults: CLI_AGENT. */
+/** Rejects an agent's data directory, which contains no administrator credentials. @throws CLI_AGENT. */
 export function requireServerDataDirectory({ directory }: ClusterFileLayout): void {
   if (!pathExistsOrThrow(join(directory, AGENT_STATUS_FILE))) return;
   const remedy = "run this command on a server, whose address 'kontiki status' names here";
-  throw new Fault(
+  throw new KontikiError(
     'CLI_AGENT',
     `${directory} is the data directory of an agent, which is not allowed to do this; ${remedy}`,
     'never',
   );
 }
 
-/** Reads the servers listed in a kubeconfig file. Faults: CLI_NO_KUBECONFIG. */
+/** Reads the servers listed in a kubeconfig file. @throws CLI_NO_KUBECONFIG. */
 function serversOf(kubeconfig: string): KubeconfigServer[] {
   try {
     return listKubeconfigServers(readKubeconfigText(kubeconfig));
   } catch (error) {
-    throw new Fault('CLI_NO_KUBECONFIG', `${kubeconfig} cannot be read: ${errorMessageOf(error)}`, 'never', error);
+    throw new KontikiError(
+      'CLI_NO_KUBECONFIG',
+      `${kubeconfig} cannot be read: ${errorMessageOf(error)}`,
+      'never',
+      error,
+    );
   }
 }
 
@@ -236,15 +245,20 @@ function nameIn(identity: string): string {
   try {
     return (JSON.parse(readFileSync(identity, 'utf8')) as { nodeName: string }).nodeName;
   } catch (error) {
-    throw new Fault('CLUSTER_IDENTITY_BROKEN', `${identity} cannot be read: ${errorMessageOf(error)}`, 'never', error);
+    throw new KontikiError(
+      'CLUSTER_IDENTITY_BROKEN',
+      `${identity} cannot be read: ${errorMessageOf(error)}`,
+      'never',
+      error,
+    );
   }
 }
 
-/** Finds a node by name. Faults: CLI_NO_NODE, whose message lists the existing names. */
+/** Finds a node by name. @throws CLI_NO_NODE, whose message lists the existing names. */
 export function requireTopologyNode(shape: ClusterTopology, name: string): TopologyNode {
   const node = shape.nodes.find((candidate) => candidate.name === name);
   if (!node) {
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NO_NODE',
       `there is no node '${name}' in this cluster; its nodes are ${shape.nodes.map((n) => n.name).join(', ')}`,
       'never',

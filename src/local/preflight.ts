@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { createDockerClient } from '#src/drivers/docker/engine.ts';
 import { resolveDockerEngineAddress } from '#src/drivers/docker/engine-address.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { probeListenError } from '#src/host/own-addresses.ts';
 
 export interface DetectedContainerEngine {
@@ -64,8 +64,8 @@ async function engineVersion(): Promise<string> {
 }
 
 /**
- * Measures the p99 latency in ms of a 4 KB write plus fdatasync in the directory. Faults: CLI_DATA_DIRECTORY, whose
- * message names the directory and the remedy.
+ * Measures the p99 latency in ms of a 4 KB write plus fdatasync in the directory.
+ * @throws CLI_DATA_DIRECTORY, whose message names the directory and the remedy.
  */
 export function measureDiskSyncP99Ms(directory: string, rounds = 32): number {
   const file = join(directory, '.preflight');
@@ -91,7 +91,7 @@ export function measureDiskSyncP99Ms(directory: string, rounds = 32): number {
     const code = (error as NodeJS.ErrnoException).code;
     const remedy =
       code === 'ENOSPC' ? 'free some space' : code === 'EACCES' || code === 'EROFS' ? 'make it writable' : 'check it';
-    throw new Fault(
+    throw new KontikiError(
       'CLI_DATA_DIRECTORY',
       `cannot write to ${directory}: ${errorMessageOf(error)}; ${remedy}, or choose another with --data`,
       'never',
@@ -143,19 +143,20 @@ const CHOSEN_PORTS = { from: 10_000, to: 28_000 };
 
 /**
  * Finds a base port for which all needed ports are free. The search starts at a random port, since several clusters may
- * start at the same moment. Faults: CLI_PORT_TAKEN.
+ * start at the same moment.
+ * @throws CLI_PORT_TAKEN.
  */
 export async function findRandomFreeBasePort(needed: (port: number) => { port: number }[]): Promise<number> {
   const from = PORT_STEP * randomInt(CHOSEN_PORTS.from / PORT_STEP, CHOSEN_PORTS.to / PORT_STEP);
   const port = await findNextFreeBasePort(from, Infinity, needed);
   if (port !== undefined) return port;
   const message = `no free ports were found from ${from} to ${from + PORT_TRIES_MAX * PORT_STEP}; name one with --port`;
-  throw new Fault('CLI_PORT_TAKEN', message, 'later');
+  throw new KontikiError('CLI_PORT_TAKEN', message, 'later');
 }
 
 /**
  * Checks that all ports are free. `instead` returns a remedy other than stopping the process that uses the port.
- * Faults: CLI_PORT_TAKEN and CLI_PORT_FORBIDDEN, which name the first unusable port, its purpose, and the flag to
+ * @throws CLI_PORT_TAKEN and CLI_PORT_FORBIDDEN, which name the first unusable port, its purpose, and the flag to
  * change.
  */
 export async function requireFreePorts(
@@ -166,10 +167,10 @@ export async function requireFreePorts(
     const trouble = await probeListenError('127.0.0.1', port);
     if (trouble === 'EACCES') {
       const message = `port ${port} (${use}) needs privileges; choose ports of 1024 or above with --port`;
-      throw new Fault('CLI_PORT_FORBIDDEN', message, 'never');
+      throw new KontikiError('CLI_PORT_FORBIDDEN', message, 'never');
     }
     if (trouble !== undefined || (await isPortListening('127.0.0.1', port))) {
-      throw new Fault(
+      throw new KontikiError(
         'CLI_PORT_TAKEN',
         `port ${port} (${use}) is in use by another process; stop it, ${await instead()}`,
         'never',
@@ -178,7 +179,7 @@ export async function requireFreePorts(
   }
 }
 
-/** Describes the disk for the preflight line. A node that has run before can start on a full one. Faults: CLI_DATA_DIRECTORY. */
+/** Describes the disk for the preflight line. A node that has run before can start on a full one. @throws CLI_DATA_DIRECTORY. */
 export function describeDiskSync(directory: string, { isNew }: { isNew: boolean }): string {
   try {
     return `disk sync p99 ${measureDiskSyncP99Ms(directory).toFixed(1)} ms`;

@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process';
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { startTimeInStat } from '#src/base/process-stat.ts';
 import { releaseStartupDiskReserve } from '#src/drivers/disk/start-reserve.ts';
 import { signalUnlessGone } from '#src/drivers/system/process-identity.ts';
@@ -96,7 +96,7 @@ export function runningNodePid(layout: ClusterFileLayout, node: string): number 
     if (text === '') return undefined;
     record = JSON.parse(text) as PidRecord;
   } catch (error) {
-    throw new Fault(
+    throw new KontikiError(
       'CLI_PID_FILE',
       `${file} cannot be read: ${errorMessageOf(error)}; remove it if the node is not running`,
       'never',
@@ -114,7 +114,8 @@ export const AGENT_V8_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size
 
 /**
  * Starts `kontiki server` as a detached process, with its output appended to the node's log. A running node is left
- * alone, because another command may have just started it. Faults: CLI_SPAWN.
+ * alone, because another command may have just started it.
+ * @throws CLI_SPAWN.
  */
 export async function spawnServer(layout: ClusterFileLayout, node: string): Promise<number> {
   const running = runningNodePid(layout, node);
@@ -149,7 +150,7 @@ export async function spawnServer(layout: ClusterFileLayout, node: string): Prom
     },
   );
   closeSync(log);
-  if (child.pid === undefined) throw new Fault('CLI_SPAWN', `could not start node ${node}`, 'never');
+  if (child.pid === undefined) throw new KontikiError('CLI_SPAWN', `could not start node ${node}`, 'never');
   child.unref();
   const record: PidRecord = { pid: child.pid, started: processStartTimeOf(child.pid) ?? '' };
   try {
@@ -158,7 +159,7 @@ export async function spawnServer(layout: ClusterFileLayout, node: string): Prom
     // Without its pid file the process could not be found again.
     child.kill('SIGKILL');
     const message = `node ${node} was not started, since ${layout.pid(node)} cannot be written: ${errorMessageOf(error)}`;
-    throw new Fault('CLI_SPAWN', message, 'later', error);
+    throw new KontikiError('CLI_SPAWN', message, 'later', error);
   }
   // A start by hand ends the fault that has killed the node.
   listLiveKeepers(layout.data(node)).forEach(wakeKeeper);
@@ -174,7 +175,11 @@ export async function waitFor<T>(what: string, deadlineMs: number, check: () => 
     const result = await check();
     if (result !== undefined) return result;
     if (performance.now() > end)
-      throw new Fault('CLI_TIMEOUT', `${what} did not happen within ${Math.round(deadlineMs / 1000)} s`, 'later');
+      throw new KontikiError(
+        'CLI_TIMEOUT',
+        `${what} did not happen within ${Math.round(deadlineMs / 1000)} s`,
+        'later',
+      );
     const nowMs = performance.now();
     // Back off, because on a busy machine the starting node needs the CPU more than this loop does, and must also serve
     // the loop's requests. The delay grows to a twentieth of the elapsed time; a minute of polling at the initial rate

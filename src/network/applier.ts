@@ -2,7 +2,7 @@
  * Reconciles one part of the data plane: changes are debounced, a failure is retried, and the state is reapplied periodically
  * in case another program undid it.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

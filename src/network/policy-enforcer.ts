@@ -12,7 +12,7 @@ import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { ipv6AddressFor } from '#src/api/dual-stack.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Dataplane, PodNetworkAttachment, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
@@ -181,7 +181,7 @@ async function waitForPodInCache(clock: Clock, pods: Informer<PodNetworkView>, p
 async function within(clock: Clock, deadlineMs: number, work: Promise<unknown>): Promise<void> {
   const late = Promise.withResolvers<never>();
   const timer = clock.after(deadlineMs, () =>
-    late.reject(new Fault('NETWORK_POLICIES_UNKNOWN', 'its NetworkPolicies are not known yet', 'later')),
+    late.reject(new KontikiError('NETWORK_POLICIES_UNKNOWN', 'its NetworkPolicies are not known yet', 'later')),
   );
   try {
     await Promise.race([work, late.promise]);

@@ -12,7 +12,7 @@ import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';

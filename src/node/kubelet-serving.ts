@@ -2,7 +2,7 @@
  * The kubelet's own HTTP server. It listens on the node's address, which its certificate covers, and its port is
  * published in the Node's status.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';

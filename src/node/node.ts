@@ -12,7 +12,7 @@ import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { requireReachableMemberAddress } from '#src/cluster/reach.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { createReplica, type Replica, replicaLimitsForMemory } from '#src/consensus/replica/replica.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { serveApiToAgents } from './membership/agents.ts';
 import { type NodeIdentity, removeJoinRecord } from './membership/bootstrap.ts';
 import { nodeProcessMemoryBytes } from './settings/capacity-settings.ts';
@@ -56,7 +56,7 @@ export type { HostInfo, HostUsage, NodeOptions } from './options.ts';
 export type { KontikiNodeStatus } from '#src/health/status.ts';
 
 export interface KontikiNode {
-  /** Starts the node. Faults: those of its components, each with a remedy. */
+  /** Starts the node. @throws those of its components, each with a remedy. */
   start(): Promise<void>;
   /** Transfers leadership to another node, if this one leads. No write is possible until there is a new leader. */
   handOver(): Promise<void>;
@@ -71,7 +71,7 @@ export interface KontikiNode {
   noteJoinToken(): Promise<void>;
   /** Registers a callback for the events that may outdate a kubeconfig: new trust roots and revocations. */
   onCredentialsChange(changed: () => void): void;
-  /** Issues the credentials for a kubeconfig. Faults: those of a quorum-confirmed read. */
+  /** Issues the credentials for a kubeconfig. @throws those of a quorum-confirmed read. */
   issueAdmin(): Promise<ClusterAccessCredentials['admin']>;
   /** Returns the replica, for the simulator's checkers; undefined before the node has started. */
   inspect(): Replica | undefined;
@@ -99,7 +99,7 @@ export function createKontikiNode(options: NodeOptions): KontikiNode {
     onFatal: fatal,
   });
 
-  function fatal(fault: Fault): void {
+  function fatal(fault: KontikiError): void {
     if (!stopping) options.onFatal(fault);
   }
 
@@ -148,7 +148,7 @@ export function createKontikiNode(options: NodeOptions): KontikiNode {
     return address && isRouted ? `${address.ip}:${address.port}` : undefined;
   }
 
-  const notStarted = () => new Fault('NODE_NOT_STARTED', `node ${config.name} has not started`, 'later');
+  const notStarted = () => new KontikiError('NODE_NOT_STARTED', `node ${config.name} has not started`, 'later');
 
   function started(): NodeComponents {
     if (!parts) throw notStarted();
@@ -418,7 +418,7 @@ async function joinReplication(from: {
   own: NodeIdentity;
   wire: Wire;
   meter: ReplicaLatencyMeter;
-  onFatal: (fault: Fault) => void;
+  onFatal: (fault: KontikiError) => void;
 }): Promise<Replica> {
   const { options, own, wire, meter, onFatal } = from;
   const { ports, config } = options;

@@ -1,7 +1,7 @@
 /** The options that a node is built from: its ports, its settings, and facts about its host. */
 import type { ControllersSetup } from '#actors/controllers/controllers.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import type { Fault } from '#src/base/fault.ts';
+import type { KontikiError } from '#src/base/errors.ts';
 import type { PodsCgroup } from '#src/base/ports/pods-cgroup.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Archives } from '#src/base/ports/volumes.ts';
@@ -118,7 +118,7 @@ export interface NodeOptions {
   /** Returns the description for `kubectl explain`. The field '' means the type itself. */
   describe?: (typeName: string, field: string) => string | undefined;
   /** Called when this node cannot continue, because its disk failed or its state is corrupt. */
-  onFatal: (fault: Fault) => void;
+  onFatal: (fault: KontikiError) => void;
   /** Test-only: planted bugs for the simulator. */
   mutations?: ReadonlySet<ReplicaPlantedBug>;
   walSegmentBytes?: number;

@@ -5,7 +5,7 @@
 import { type FetchNodeUsage, type NodeUsageReport, validateNodeUsageReport } from '#src/api/usage.ts';
 import { checkBackupSettings } from '#src/backups/settings.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { errorMessageOf, type Fault } from '#src/base/fault.ts';
+import { errorMessageOf, type KontikiError } from '#src/base/errors.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -70,7 +70,7 @@ export interface NodeBootContext extends PreparedNetwork {
   /** The kind of network that the runtime gives to Pods. */
   podNetwork: RuntimeInfo['network'];
   status: () => KontikiNodeStatus;
-  onFatal: (fault: Fault) => void;
+  onFatal: (fault: KontikiError) => void;
 }
 
 /**

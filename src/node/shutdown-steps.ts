@@ -2,7 +2,7 @@
  * Shuts a node down step by step. Each step has a timeout, so that one that hangs (a disk, a host program) does not block the
  * others; at level `debug` the log says how long each took.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';

@@ -7,7 +7,7 @@
  * either has a step within the component, or has no step at all in one of its states: a tour through the whole component
  * then serves every process.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 
 /** The process of a step that a fair run may take any number of times, or never. */
 export const NO_OBLIGATION = -1;

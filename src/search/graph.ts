@@ -3,7 +3,7 @@
  * shortest counterexample, and it judges liveness; in return it needs memory for every state and every fair step.
  * Read next: fair-cycles.ts (liveness), model-checker/model.ts (a graph).
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { type FairCycle, FairStepGraph, Int32List } from './fair-cycles.ts';
 import type {
   GuaranteeViolation,

@@ -4,7 +4,7 @@
  * its own mix of steps (swarm testing).
  * Read next: worlds/store/world.ts, worlds/log/world.ts, worlds/wire/world.ts.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { pickWeightedKind } from '#src/sim/engine.ts';
 import { createPrng, type Prng } from '#src/sim/random.ts';
 import { objectValidator, mapValidator, taggedUnionValidator, type FieldValidators } from '#src/base/validators.ts';

@@ -2,7 +2,7 @@
  * A simulated client of the Kubernetes API, which sends requests through the Http port.
  * Owns: the choice of a server, and deriving the outcome of a write from the response.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { HttpFetchResult } from '#src/base/ports/http.ts';
 import type { SimNodeClock } from './clock.ts';
 import type { OperationOutcome, SimViolation } from './history.ts';

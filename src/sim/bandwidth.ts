@@ -3,7 +3,7 @@
  * some bottlenecks. Flows that meet in one share it equally, and what one cannot use goes to the others (max-min
  * fairness), as TCP connections do in the long run. There are no packets, so an item costs one event.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { SimWorld } from './clock.ts';
 

@@ -8,7 +8,7 @@
  * The caller loops: call `world.runNext()`, let all promises settle, repeat. The caller settles the promises because
  * only it has a way to yield to them (test/support/virtual.ts).
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
 /** The wall-clock time at which every simulated run begins: 2026-01-01T00:00:00Z. */

@@ -16,7 +16,7 @@ import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { SimAdminClient } from './api-client.ts';
 import { createSimWorld, type SimNodeClock, type SimWorld } from './clock.ts';
 import { createSimCrypto } from './crypto.ts';
@@ -220,13 +220,13 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
 
   node(name: string): SimNode {
     const found = [...this.nodes, ...this.agents].find((one) => one.name === name);
-    if (!found) throw new Fault('SIM_NODE', `there is no node '${name}' in this cluster`, 'never');
+    if (!found) throw new KontikiError('SIM_NODE', `there is no node '${name}' in this cluster`, 'never');
     return found;
   }
 
   async up(): Promise<void> {
     const [first, ...others] = this.nodes;
-    if (!first) throw new Fault('SIM_NODES', 'a cluster has at least one node', 'never');
+    if (!first) throw new KontikiError('SIM_NODES', 'a cluster has at least one node', 'never');
     const early = this.nodes.slice(0, this.nodes.length - (this.#options.late ?? 0));
     this.start(first.name);
     const token = await this.#fileOf(first, 'join-token');
@@ -257,7 +257,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
 
   async #untilUp(isUp: () => boolean): Promise<void> {
     if (!(await this.until(isUp, this.#options.upMs ?? 30_000)))
-      throw new Fault('SIM_UP', `the cluster did not come up:\n${this.#describe()}`, 'never');
+      throw new KontikiError('SIM_UP', `the cluster did not come up:\n${this.#describe()}`, 'never');
   }
 
   /** Returns true if every node's configuration has the final number of voters. */
@@ -427,7 +427,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
 
   client(name: string): SimAdminClient {
     const admin = this.#admin;
-    if (!admin) throw new Fault('SIM_NOT_UP', 'the cluster has no administrator before up()', 'never');
+    if (!admin) throw new KontikiError('SIM_NOT_UP', 'the cluster has no administrator before up()', 'never');
     const clock = this.world.clock();
     this.network.of(name, clock);
     return { http: this.#ground.http.of(name), clock, ...admin };
@@ -493,7 +493,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
     };
     pollFile();
     if (!(await this.until(() => text !== undefined, 30_000)))
-      throw new Fault('SIM_UP', `${node.name} did not write ${path}:\n${this.#describe()}`, 'never');
+      throw new KontikiError('SIM_UP', `${node.name} did not write ${path}:\n${this.#describe()}`, 'never');
     return text ?? '';
   }
 

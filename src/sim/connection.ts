@@ -2,7 +2,7 @@
  * Connections between simulated hosts, and the fabric that creates them. Models ordered delivery, delays, buffers,
  * timeouts, resets and partitions.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { ByteFlow, FlowOpener } from './bandwidth.ts';
 import type { SimNodeClock, SimWorld } from './clock.ts';
@@ -314,7 +314,7 @@ export interface SimNetworkHost {
 export type BindError = 'no such address' | 'no permission';
 
 /** The listener's response to a caller: either an answer or the fault with which the caller is rejected. */
-export type SimAcceptResult = { answer: unknown } | { refused: Fault };
+export type SimAcceptResult = { answer: unknown } | { refused: KontikiError };
 
 export interface SimTcpListener {
   readonly place: SimNetworkHost;
@@ -532,8 +532,8 @@ export class SimTcpNetwork {
   }
 
   /**
-   * Opens a connection. The listener receives `hello`, and its answer is returned. Faults: FABRIC_REFUSED,
-   * FABRIC_TIMEOUT, and the fault with which the listener rejects the caller.
+   * Opens a connection. The listener receives `hello`, and its answer is returned.
+   * @throws FABRIC_REFUSED, FABRIC_TIMEOUT, and the fault with which the listener rejects the caller.
    */
   connect(from: SimNetworkHost, call: SimConnectRequest): Promise<{ end: SimTcpSocket; answer: unknown }> {
     const { host, port, timeoutMs } = call;
@@ -552,7 +552,9 @@ export class SimTcpNetwork {
       const timer = this.world.after(timeoutMs, () =>
         from.clock.run(() =>
           finish(() =>
-            reject(new Fault('FABRIC_TIMEOUT', `${host}:${port} did not answer within ${timeoutMs} ms`, 'later')),
+            reject(
+              new KontikiError('FABRIC_TIMEOUT', `${host}:${port} did not answer within ${timeoutMs} ms`, 'later'),
+            ),
           ),
         ),
       );
@@ -561,13 +563,13 @@ export class SimTcpNetwork {
         if (this.isCut(name, from.name)) return;
         this.world.after(this.latencyMs(name, from.name), () => from.clock.run(act));
       };
-      const refuse = (fault: Fault): void => answer(() => finish(() => reject(fault)));
+      const refuse = (fault: KontikiError): void => answer(() => finish(() => reject(fault)));
       if (to && (this.isCut(from.name, to.name) || to.state === 'silent')) return;
       this.world.after(to ? this.latencyMs(from.name, to.name) : 0, () => {
         if (to?.state === 'silent') return;
         const isRefusing = to !== undefined && to !== from && this.#refusing.has(to.name);
         if (isRefusing || !listener || !(this.#listeners.get(key) ?? []).includes(listener)) {
-          refuse(new Fault('FABRIC_REFUSED', `connection refused by ${host}:${port}`, 'later'));
+          refuse(new KontikiError('FABRIC_REFUSED', `connection refused by ${host}:${port}`, 'later'));
           return;
         }
         listener.place.clock.run(() => {

@@ -14,7 +14,7 @@ import type {
   KeyPair,
 } from '#src/base/ports/crypto.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import type { Prng } from './random.ts';
@@ -92,7 +92,8 @@ export function createSimCrypto({ clock, prng }: { clock: Pick<Clock, 'wallMs'>;
     },
     signRequest: async (authority, { requestPem, usages, validityMs }) => {
       const names = readSigningRequest(requestPem);
-      if (names === undefined) throw new Fault('CERTIFICATE_INVALID', 'this is not a certificate request', 'never');
+      if (names === undefined)
+        throw new KontikiError('CERTIFICATE_INVALID', 'this is not a certificate request', 'never');
       const issuer = parse(authority.certificatePem).body;
       const made = { ...dates(validityMs / dayMs, { issuer }), issuer, serial: toHex(prng.bytes(8)) };
       const publicKeyPem = pem('PUBLIC KEY', hashText(requestPem));
@@ -208,11 +209,11 @@ function parseAnew(certificatePem: string): Parsed {
     assert(text !== undefined && signature !== undefined, 'a certificate has a text and a signature');
     return { body: JSON.parse(text) as Body, text, signature };
   } catch (error) {
-    throw new Fault('CERTIFICATE_INVALID', 'this is not a simulated certificate in PEM', 'never', error);
+    throw new KontikiError('CERTIFICATE_INVALID', 'this is not a simulated certificate in PEM', 'never', error);
   }
 }
 
-/** Reads the content of a simulated certificate. Faults: CERTIFICATE_INVALID. */
+/** Reads the content of a simulated certificate. @throws CERTIFICATE_INVALID. */
 export function describeSimCertificate(certificatePem: string): CertificateInfo {
   const certificate = parse(certificatePem);
   const { body, text, signature } = certificate;
@@ -291,7 +292,7 @@ function unseal(key: Uint8Array, sealed: Uint8Array, context: string, into?: Uin
   const tag = sealed.subarray(sealed.length - tagBytes);
   if (sealed.length < nonceBytes + tagBytes || toHex(tag) !== toHex(tagOf(key, text, context + toHex(nonce)))) {
     const message = `the sealed bytes of ${context} do not open: another key, another context, or damage`;
-    throw new Fault('SEAL_BROKEN', message, 'never');
+    throw new KontikiError('SEAL_BROKEN', message, 'never');
   }
   const plain = mask(text, key, nonce);
   into?.set(plain);
@@ -316,7 +317,8 @@ function pem(label: string, hex: string): string {
 
 function contentOf(label: string, text: string): string {
   const content = new RegExp(`-----BEGIN ${label}-----\\n([0-9a-f]+)\\n-----END ${label}-----`).exec(text)?.[1];
-  if (content === undefined) throw new Fault('CERTIFICATE_INVALID', `this is not a simulated ${label} in PEM`, 'never');
+  if (content === undefined)
+    throw new KontikiError('CERTIFICATE_INVALID', `this is not a simulated ${label} in PEM`, 'never');
   return content;
 }
 

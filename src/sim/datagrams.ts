@@ -2,7 +2,7 @@
  * Datagrams between simulated machines. They are never lost, each has a short delay, and a listener is closed when its
  * process dies.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { DatagramClient, Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
 import type { BindError } from './connection.ts';
@@ -54,10 +54,13 @@ export function createSimDatagrams(
       const error = net.unbindable.get(host);
       // oxlint-disable-next-line kontiki/no-message-matching -- a member of a union, which the compiler checks
       const code = error === 'no permission' ? 'DATAGRAM_PERMISSION' : 'DATAGRAM_ADDRESS';
-      if (error !== undefined) return Promise.reject(new Fault(code, `cannot listen on ${key}: ${error}`, 'later'));
+      if (error !== undefined)
+        return Promise.reject(new KontikiError(code, `cannot listen on ${key}: ${error}`, 'later'));
       const others = net.listeners.get(key) ?? [];
       if (others.some((other) => !other.shared || !shared))
-        return Promise.reject(new Fault('DATAGRAM_ADDRESS_IN_USE', `${key} is in use by another program`, 'later'));
+        return Promise.reject(
+          new KontikiError('DATAGRAM_ADDRESS_IN_USE', `${key} is in use by another program`, 'later'),
+        );
       const listener = { owner, shared, handle };
       net.listeners.set(key, [...others, listener]);
       return Promise.resolve({
@@ -72,7 +75,7 @@ export function createSimDatagrams(
       return new Promise((resolve, reject) => {
         const key = `${target.host}:${target.port}`;
         const late = clock.after(timeoutMs, () =>
-          reject(new Fault('DATAGRAM_TIMEOUT', `${key} gave no answer in ${timeoutMs} ms`, 'later')),
+          reject(new KontikiError('DATAGRAM_TIMEOUT', `${key} gave no answer in ${timeoutMs} ms`, 'later')),
         );
         clock.after(DELAY_MS, () => {
           const listeners = net.listeners.get(key) ?? [];
@@ -80,7 +83,7 @@ export function createSimDatagrams(
           const listener = listeners[net.asked % Math.max(1, listeners.length)];
           if (!listener) {
             late.cancel();
-            reject(new Fault('DATAGRAM_UNREACHABLE', `${key} cannot be reached: nobody listens there`, 'later'));
+            reject(new KontikiError('DATAGRAM_UNREACHABLE', `${key} cannot be reached: nobody listens there`, 'later'));
             return;
           }
           listener.handle(Uint8Array.from(message), { address, way }, (reply) => {

@@ -1,5 +1,5 @@
 /** The simulator's data plane, which only records its rules. The first node that requests it becomes its owner. */
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import type {
   Dataplane,
   NodeNetwork,
@@ -38,7 +38,7 @@ export function createSimDataplane(host: SimDataplaneHost): SimDataplane {
   function refusalOf(operation: keyof Dataplane): Promise<never> | undefined {
     const [refused, code = ''] = host.refusal?.split(' ') ?? [];
     if (refused !== operation) return undefined;
-    return Promise.reject(new Fault(code, `the simulated data plane fails ${operation}`, 'later'));
+    return Promise.reject(new KontikiError(code, `the simulated data plane fails ${operation}`, 'later'));
   }
 
   function give(): void {

@@ -6,7 +6,7 @@
  * Read next: inode.ts (bytes of a file).
  */
 import type { Disk, DiskFile, RunningHash } from '#src/base/ports/disk.ts';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { walTemporaryFileSuffix } from '#src/consensus/wal/names.ts';
 import type { ByteFlow } from './bandwidth.ts';
 import type { SimNodeClock } from './clock.ts';
@@ -147,7 +147,7 @@ class MemoryDisk implements SimDisk {
   open(path: string, options: { create?: boolean } = {}): Promise<DiskFile> {
     return this.#call(this.#delays.write, () => {
       if (this.faults.readOnly) throw readOnly('open', path);
-      if (this.#takeFault('failOpens')) throw ioFault('open', path);
+      if (this.#takeFault('failOpens')) throw ioError('open', path);
       const found = this.#names.file(checked(path));
       if (found !== undefined) return this.#handle(path, found);
       if (options.create !== true || !this.#names.hasDirectory(parentOf(path))) throw notFound('open', path);
@@ -187,7 +187,7 @@ class MemoryDisk implements SimDisk {
 
   remove(path: string): Promise<void> {
     return this.#call(this.#delays.write, () => {
-      if (this.#names.hasDirectory(path)) throw ioFault('remove', path);
+      if (this.#names.hasDirectory(path)) throw ioError('remove', path);
       if (this.#names.file(checked(path)) !== undefined) this.#names.change({ kind: 'unlink', path });
     });
   }
@@ -197,7 +197,7 @@ class MemoryDisk implements SimDisk {
     const covered = this.#names.syncable(checked(directory));
     return this.#syncCall(() => {
       if (!this.#names.hasDirectory(directory)) throw notFound('sync', directory);
-      if (this.#takeFault('failSyncs')) throw ioFault('sync', directory);
+      if (this.#takeFault('failSyncs')) throw ioError('sync', directory);
       if (!this.faults.lies) this.#names.finishSync(covered);
     });
   }
@@ -210,7 +210,8 @@ class MemoryDisk implements SimDisk {
 
   lock(): Promise<void> {
     return this.#call(this.#delays.write, () => {
-      if (this.#locked) throw new Fault('DISK_LOCKED', 'the data directory is held by process 1, this one', 'never');
+      if (this.#locked)
+        throw new KontikiError('DISK_LOCKED', 'the data directory is held by process 1, this one', 'never');
       this.#locked = true;
     });
   }
@@ -314,7 +315,7 @@ class MemoryDisk implements SimDisk {
     if (!refused && fits) inode.begin(change);
     if (fits) this.faults.spaceBytes -= grows;
     return this.#call(this.#delays.write, () => {
-      if (refused) throw ioFault('write', path);
+      if (refused) throw ioError('write', path);
       if (!fits) throw full('write', path);
       inode.finish(change);
     });
@@ -326,7 +327,7 @@ class MemoryDisk implements SimDisk {
     const finish = (): void => {
       if (this.#takeFault('failSyncs')) {
         inode.failSync(covered, this.#prng);
-        throw ioFault('sync', path);
+        throw ioError('sync', path);
       }
       if (!this.faults.lies) inode.finishSync(covered);
     };
@@ -398,7 +399,7 @@ function never<T>(): Promise<T> {
 }
 
 function readFrom(path: string, inode: SimInode, offset: number, length: number): Uint8Array {
-  if (!inode.isReadable(offset, length)) throw ioFault('read', path);
+  if (!inode.isReadable(offset, length)) throw ioError('read', path);
   return inode.read(offset, length);
 }
 
@@ -407,20 +408,20 @@ function checked(path: string): string {
   return path;
 }
 
-function notFound(verb: string, path: string): Fault {
-  return new Fault('DISK_NOT_FOUND', `could not ${verb} ${path}: there is no such file or directory`, 'never');
+function notFound(verb: string, path: string): KontikiError {
+  return new KontikiError('DISK_NOT_FOUND', `could not ${verb} ${path}: there is no such file or directory`, 'never');
 }
 
-function ioFault(verb: string, path: string): Fault {
-  return new Fault('DISK_IO', `could not ${verb} ${path}: input/output error; check the disk`, 'never');
+function ioError(verb: string, path: string): KontikiError {
+  return new KontikiError('DISK_IO', `could not ${verb} ${path}: input/output error; check the disk`, 'never');
 }
 
-function readOnly(verb: string, path: string): Fault {
-  return new Fault('DISK_PERMISSION', `could not ${verb} ${path}: the file system is read-only`, 'never');
+function readOnly(verb: string, path: string): KontikiError {
+  return new KontikiError('DISK_PERMISSION', `could not ${verb} ${path}: the file system is read-only`, 'never');
 }
 
-function full(verb: string, path: string): Fault {
-  return new Fault('DISK_FULL', `could not ${verb} ${path}: the disk is full; free space there`, 'later');
+function full(verb: string, path: string): KontikiError {
+  return new KontikiError('DISK_FULL', `could not ${verb} ${path}: the disk is full; free space there`, 'later');
 }
 
 type NameChange =

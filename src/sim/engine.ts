@@ -6,7 +6,7 @@
  * Read next: run.ts, consensus/run.ts, sites/run.ts, volumes/run.ts, each of which defines one world.
  */
 import type { RunningHash } from '#src/base/ports/disk.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { SimWorld } from './clock.ts';
 import type { SimViolation } from './history.ts';
@@ -85,7 +85,7 @@ export abstract class SimRunner<Turn extends boolean | Promise<boolean> = boolea
       await story();
     } catch (error) {
       if (error === OVER) return;
-      if (isFault(error)) this.report({ kind: 'liveness', message: errorMessageOf(error) });
+      if (isKontikiError(error)) this.report({ kind: 'liveness', message: errorMessageOf(error) });
       else this.report({ kind: 'mistake', message: (error instanceof Error && error.stack) || errorMessageOf(error) });
     }
   }

@@ -3,7 +3,7 @@
  * leader returns, and whether they have acted. The faults that `kontiki sim` draws are pinned by saved seeds (faults.ts).
  * Read next: fault-target.ts (what a tier supplies), victims.ts.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { InjectedFaultKind } from './fault-kinds.ts';
 import type { ClusterRoles, FaultCondition, FaultTarget } from './fault-target.ts';
 import { resolveVictims } from './victims.ts';

@@ -4,8 +4,8 @@
  * Not simulated: upgrades (exec, attach), plain HTTP, slow readers, streamed request bodies.
  * Imports: ports, base.
  */
-import { Fault, isFault } from '#src/base/fault.ts';
-import { HttpRequestFault } from '#src/base/http-faults.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
+import { HttpRequestError } from '#src/base/http-errors.ts';
 import type {
   Http,
   HttpClientIdentity,
@@ -37,7 +37,7 @@ export interface SimHttpStreamHandlers {
   onHead(status: number, headers: HttpHeaders): void;
   onChunk(chunk: Uint8Array): void;
   /** Called once at the end, with a fault if the response was cut off. Not called after `cancel`. */
-  onEnd(fault: Fault | undefined): void;
+  onEnd(fault: KontikiError | undefined): void;
 }
 
 export interface SimHttpClient extends Http {
@@ -65,7 +65,7 @@ export function createSimHttp({ network }: { network: SimNetwork }): SimHttp {
   return {
     of(name) {
       const place = network.fabric.place(name);
-      if (!place) throw new Fault('SIM_PLACE', `'${name}' has not entered the simulated network`, 'never');
+      if (!place) throw new KontikiError('SIM_PLACE', `'${name}' has not entered the simulated network`, 'never');
       return new HttpAt(network.fabric, place);
     },
   };
@@ -118,7 +118,7 @@ class HttpAt implements SimHttpClient {
       const listener = error === undefined ? this.#fabric.listen(place, wanted) : undefined;
       if (!listener) {
         for (const one of listeners) one.close();
-        return Promise.reject(listenFault(`${host}:${port}`, error));
+        return Promise.reject(listenError(`${host}:${port}`, error));
       }
       listeners.push(listener);
     }
@@ -151,7 +151,7 @@ class HttpAt implements SimHttpClient {
       let head: { status: number; headers: HttpHeaders } | undefined;
       const timer = this.#place.clock.after(options.timeoutMs, () => {
         sent.cancel();
-        reject(timeoutFault(options));
+        reject(timeoutError(options));
       });
       const sent = this.stream(options, {
         onHead: (status, headers) => (head = { status, headers }),
@@ -162,7 +162,7 @@ class HttpAt implements SimHttpClient {
           sent.cancel();
           timer.cancel();
           const message = `${options.url} answered more than ${options.bodyBytesMax} bytes`;
-          reject(new Fault('HTTP_BODY_TOO_LARGE', message, 'never'));
+          reject(new KontikiError('HTTP_BODY_TOO_LARGE', message, 'never'));
         },
         onEnd(fault) {
           timer.cancel();
@@ -187,7 +187,7 @@ class HttpAt implements SimHttpClient {
           };
     return await new Promise((resolve, reject) => {
       const parts: Uint8Array[] = [];
-      let ended: { fault: Fault | undefined } | undefined;
+      let ended: { fault: KontikiError | undefined } | undefined;
       let wake: () => void = () => undefined;
       const read = async (): Promise<Uint8Array | undefined> => {
         while (parts.length === 0 && ended === undefined) await new Promise<void>((next) => (wake = next));
@@ -216,14 +216,14 @@ class HttpAt implements SimHttpClient {
   stream(options: Omit<HttpFetchOptions, 'bodyBytesMax'>, handlers: SimHttpStreamHandlers): SimHttpStream {
     let end: SimTcpSocket | undefined;
     let over = false;
-    const finish = (fault: Fault | undefined): void => {
+    const finish = (fault: KontikiError | undefined): void => {
       if (over) return;
       over = true;
       timer.cancel();
       end?.close('done');
       handlers.onEnd(fault);
     };
-    const timer = this.#place.clock.after(options.timeoutMs, () => finish(timeoutFault(options)));
+    const timer = this.#place.clock.after(options.timeoutMs, () => finish(timeoutError(options)));
     this.#open(options).then(
       (opened) => {
         end = opened;
@@ -241,7 +241,7 @@ class HttpAt implements SimHttpClient {
           else if (message.type === 'end') finish(undefined);
         });
         end.onClose((reason) => {
-          // Most connections close after the response, so avoid creating a Fault, which costs more than a whole
+          // Most connections close after the response, so avoid creating a KontikiError, which costs more than a whole
           // request.
           if (!over) finish(broken(options.url, reason));
         });
@@ -255,7 +255,7 @@ class HttpAt implements SimHttpClient {
         const message: Message = { type: 'request', method: options.method, url: pathname + search, headers, body };
         end.send(message, headBytes + body.length);
       },
-      (fault: Fault) => finish(fault),
+      (fault: KontikiError) => finish(fault),
     );
     return {
       cancel() {
@@ -273,12 +273,14 @@ class HttpAt implements SimHttpClient {
     const hello: Hello = { certificatePem: options.certificatePem, privateKeyPem: options.privateKeyPem };
     const call = { host: hostname, port: Number(port || 443), hello, timeoutMs: options.timeoutMs };
     const { end, answer } = await this.#fabric.connect(this.#place, call).catch((error: unknown) => {
-      throw isFault(error, 'FABRIC_TIMEOUT') ? timeoutFault(options) : broken(options.url, (error as Error).message);
+      throw isKontikiError(error, 'FABRIC_TIMEOUT')
+        ? timeoutError(options)
+        : broken(options.url, (error as Error).message);
     });
     const { authorityPem } = options;
     if (authorityPem === undefined || this.#isTrusted(answer as string, authorityPem, hostname)) return end;
     end.close('not trusted');
-    throw new HttpRequestFault('HTTP_CERTIFICATE', { url: options.url, detail: 'the certificate is not trusted' });
+    throw new HttpRequestError('HTTP_CERTIFICATE', { url: options.url, detail: 'the certificate is not trusted' });
   }
 
   #isTrusted(certificatePem: string, authorityPem: string, hostname: string): boolean {
@@ -317,7 +319,7 @@ function requestOf(
     body: ({ bytesMax }) =>
       message.body.length <= bytesMax
         ? Promise.resolve(message.body)
-        : Promise.reject(new Fault('HTTP_BODY_TOO_LARGE', `the body is larger than ${bytesMax} bytes`, 'never')),
+        : Promise.reject(new KontikiError('HTTP_BODY_TOO_LARGE', `the body is larger than ${bytesMax} bytes`, 'never')),
   };
 }
 
@@ -325,24 +327,24 @@ function requestOf(
 function missingBody({ clock }: SimNetworkHost, response: HttpResponse, timeoutMs: number): Promise<never> {
   return new Promise((_, reject) => {
     clock.after(timeoutMs, () =>
-      reject(new Fault('HTTP_BODY_TIMEOUT', `the body did not arrive within ${timeoutMs} ms`, 'never')),
+      reject(new KontikiError('HTTP_BODY_TIMEOUT', `the body did not arrive within ${timeoutMs} ms`, 'never')),
     );
     response.onClose(() =>
-      reject(new Fault('HTTP_ABORTED', 'the client went away before the end of the body', 'never')),
+      reject(new KontikiError('HTTP_ABORTED', 'the client went away before the end of the body', 'never')),
     );
   });
 }
 
-function listenFault(where: string, error: BindError | undefined): Fault {
+function listenError(where: string, error: BindError | undefined): KontikiError {
   if (error !== undefined)
-    return new Fault(
+    return new KontikiError(
       // oxlint-disable-next-line kontiki/no-message-matching -- a member of a union, which the compiler checks
       error === 'no permission' ? 'HTTP_PERMISSION' : 'HTTP_ADDRESS_UNAVAILABLE',
       `${where}: ${error}`,
       'never',
     );
   const message = `${where} is in use by another process; stop it, or choose another port (--port)`;
-  return new Fault('HTTP_ADDRESS_IN_USE', message, 'never');
+  return new KontikiError('HTTP_ADDRESS_IN_USE', message, 'never');
 }
 
 function responseOf(end: SimTcpSocket, place: SimNetworkHost, forget: () => void): HttpResponse {
@@ -422,10 +424,10 @@ function joined(chunks: Uint8Array[], size: number): Uint8Array {
   return body;
 }
 
-function broken(url: string, reason: string): Fault {
-  return new HttpRequestFault('HTTP_UNREACHABLE', { url, detail: reason });
+function broken(url: string, reason: string): KontikiError {
+  return new HttpRequestError('HTTP_UNREACHABLE', { url, detail: reason });
 }
 
-function timeoutFault({ url, timeoutMs }: { url: string; timeoutMs: number }): Fault {
-  return new Fault('HTTP_TIMEOUT', `${url} did not answer within ${timeoutMs} ms`, 'later');
+function timeoutError({ url, timeoutMs }: { url: string; timeoutMs: number }): KontikiError {
+  return new KontikiError('HTTP_TIMEOUT', `${url} did not answer within ${timeoutMs} ms`, 'later');
 }

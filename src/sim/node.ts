@@ -5,7 +5,7 @@ import { parseNodeConfig, type NodeConfig } from '#src/node/settings/config.ts';
 import { createAgent } from '#src/node/agent/agent.ts';
 import type { KontikiNode } from '#src/node/node.ts';
 import type { NodeOptions } from '#src/node/options.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { SimNodeClock, SimWorld } from './clock.ts';
 import { createSimDatagramNet, type SimDatagramNet, type SimDatagrams } from './datagrams.ts';
 import { createSimDataplaneHost, type SimDataplane, type SimDataplaneHost } from './dataplane.ts';
@@ -97,7 +97,7 @@ export function createAgentAsKontikiNode(options: NodeOptions): KontikiNode {
     noteKubeconfig: () => Promise.resolve(),
     noteJoinToken: () => Promise.resolve(),
     onCredentialsChange: () => undefined,
-    issueAdmin: () => Promise.reject(new Fault('SIM_AGENT', 'an agent has no keys to sign with', 'never')),
+    issueAdmin: () => Promise.reject(new KontikiError('SIM_AGENT', 'an agent has no keys to sign with', 'never')),
     inspect: () => undefined,
     api: () => undefined,
     reporter: () => undefined,
@@ -135,7 +135,7 @@ export function isSimNodeReady({ process }: SimNode): boolean {
   try {
     return process.node.status().ready;
   } catch (error) {
-    if (isFault(error, 'NODE_NOT_STARTED')) return false;
+    if (isKontikiError(error, 'NODE_NOT_STARTED')) return false;
     throw error;
   }
 }

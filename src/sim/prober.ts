@@ -1,5 +1,5 @@
 /** Probes of simulated containers, which are answered by the simulated program of the image. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Prober, ProbeTarget } from '#src/base/ports/prober.ts';
@@ -19,7 +19,7 @@ export function createSimProber(
       if (outcome === 'accepted') return {};
       if (outcome === 'unanswered') {
         await pause(clock, timeoutMs);
-        throw new Fault('RUNTIME_PROBE', `dial tcp ${target.host}:${target.port}: i/o timeout`, 'later');
+        throw new KontikiError('RUNTIME_PROBE', `dial tcp ${target.host}:${target.port}: i/o timeout`, 'later');
       }
       await take(Math.min(host.latency.probe, timeoutMs));
       const sandbox = [...host.sandboxes.values()].find((s) => s.ip === target.host && s.state === 'ready');
@@ -27,7 +27,7 @@ export function createSimProber(
         (c) => c.state.sandboxId === sandbox?.id && c.state.state === 'running',
       );
       const answering = running.find((c) => programOfSimContainer(host, c).probe) ?? running[0];
-      const refused = new Fault(
+      const refused = new KontikiError(
         'RUNTIME_PROBE',
         `dial tcp ${target.host}:${target.port}: connect: connection refused`,
         'later',
@@ -37,7 +37,7 @@ export function createSimProber(
       const answer = programOfSimContainer(host, answering).probe?.(target) ?? 200;
       if (answer instanceof Error) throw refused;
       if (target.type === 'grpc' && answer !== 200)
-        throw new Fault('RUNTIME_PROBE', 'service unhealthy (responded with "NOT_SERVING")', 'later');
+        throw new KontikiError('RUNTIME_PROBE', 'service unhealthy (responded with "NOT_SERVING")', 'later');
       return target.type === 'http' ? { status: answer } : {};
     },
   };

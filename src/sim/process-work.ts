@@ -2,7 +2,7 @@
  * Makes work take time in an experiment: each simulated process has one queue, which its messages and requests share.
  * Timers and the disk do not wait in it, but whatever they cause to be sent does.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { WorkCosts } from '#src/sim/work-costs.ts';
 import type { SimWorld } from './clock.ts';
 

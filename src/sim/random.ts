@@ -1,6 +1,6 @@
 /** A seeded implementation of the Random port. */
 import { fnvText } from '#src/base/fnv1a.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { toHex } from '#src/base/sha256.ts';
 

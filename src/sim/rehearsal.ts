@@ -15,7 +15,7 @@ import {
 } from '#src/node/recovery/rehearsal.ts';
 import { rebuildDataDirectory } from '#src/node/recovery/rebuild.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { SimAdminClient } from './api-client.ts';
 import { createSimCluster, type SimCluster } from './cluster.ts';

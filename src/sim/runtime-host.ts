@@ -6,7 +6,7 @@
  * Imports: ports, base.
  * Read next: runtime.ts (a node's access to the engine).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import type {
@@ -178,8 +178,9 @@ export function createSimRuntimeCallHelpers(
   clock: Clock,
 ): { check: () => void; take: (ms: number) => Promise<void> } {
   function check(): void {
-    if (host.down) throw new Fault('RUNTIME_UNAVAILABLE', 'the simulated container engine is down', 'later');
-    if (host.refusal !== undefined) throw new Fault(host.refusal, 'the simulated container engine refuses', 'never');
+    if (host.down) throw new KontikiError('RUNTIME_UNAVAILABLE', 'the simulated container engine is down', 'later');
+    if (host.refusal !== undefined)
+      throw new KontikiError(host.refusal, 'the simulated container engine refuses', 'never');
   }
   return {
     check,

@@ -2,7 +2,7 @@
  * One node's access to the simulated container engine of its host: every call takes a while, and an engine that is down
  * refuses it.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type {
   ContainerLogOptions,
@@ -64,7 +64,7 @@ export function createSimRuntime(host: SimRuntimeHost, options: { clock: Clock; 
 function find({ host, check }: Access, id: string): SimContainer {
   check();
   const container = host.containers.get(id);
-  if (!container) throw new Fault('RUNTIME_NOT_FOUND', `no container ${id}`, 'never');
+  if (!container) throw new KontikiError('RUNTIME_NOT_FOUND', `no container ${id}`, 'never');
   return container;
 }
 
@@ -142,7 +142,7 @@ function containerCalls(
         const failed = { state: 'exited', exitCode: 128, reason: 'StartError', message: startFails } as const;
         container.state = { ...container.state, ...failed, finishedAtMs };
         host.running.delete(id);
-        throw new Fault('RUNTIME_START_FAILED', startFails, 'never');
+        throw new KontikiError('RUNTIME_START_FAILED', startFails, 'never');
       }
       if (container.state.state === 'created') begin(host, container);
     },
@@ -150,7 +150,7 @@ function containerCalls(
       await take(1);
       const container = find(access, id);
       if (container.state.state !== 'running')
-        throw new Fault('RUNTIME_NOT_FOUND', `container ${id} is not running`, 'never');
+        throw new KontikiError('RUNTIME_NOT_FOUND', `container ${id} is not running`, 'never');
       container.spec = { ...container.spec, resources };
     },
     async signalContainer(id, signal) {
@@ -175,7 +175,8 @@ function createContainer(
   { sandboxId, spec }: { sandboxId: string; spec: ContainerSpec },
 ): string {
   const sandbox = host.sandboxes.get(sandboxId);
-  if (sandbox?.state !== 'ready') throw new Fault('RUNTIME_NOT_FOUND', `no running sandbox ${sandboxId}`, 'never');
+  if (sandbox?.state !== 'ready')
+    throw new KontikiError('RUNTIME_NOT_FOUND', `no running sandbox ${sandboxId}`, 'never');
   const { podUid } = sandbox;
   // A real engine with container names refuses a second container for the same attempt.
   for (const { state } of host.containers.values())
@@ -185,7 +186,7 @@ function createContainer(
       state.attempt === spec.attempt &&
       state.sandboxId === sandboxId
     )
-      throw new Fault('RUNTIME_CONFLICT', `container ${spec.name} attempt ${spec.attempt} exists`, 'never');
+      throw new KontikiError('RUNTIME_CONFLICT', `container ${spec.name} attempt ${spec.attempt} exists`, 'never');
   const id = nextSimRuntimeId(host);
   const state: RuntimeContainerState = {
     id,
@@ -268,12 +269,13 @@ function sessionCalls(access: Access): Pick<Runtime, 'logs' | 'exec' | 'attach' 
       await take(1);
       const container = find(access, id);
       if (container.state.state !== 'running')
-        throw new Fault('RUNTIME_NOT_FOUND', `container ${id} is not running`, 'never');
+        throw new KontikiError('RUNTIME_NOT_FOUND', `container ${id} is not running`, 'never');
       const result = programOfSimContainer(host, container).exec?.(command);
       return result instanceof Error ? failedSession(result) : session(result);
     },
-    attach: () => Promise.reject(new Fault('RUNTIME_UNSUPPORTED', 'the simulated engine has no attach', 'never')),
-    dial: () => Promise.reject(new Fault('RUNTIME_DIAL', 'the simulated engine has no ports to dial', 'never')),
+    attach: () =>
+      Promise.reject(new KontikiError('RUNTIME_UNSUPPORTED', 'the simulated engine has no attach', 'never')),
+    dial: () => Promise.reject(new KontikiError('RUNTIME_DIAL', 'the simulated engine has no ports to dial', 'never')),
   };
 }
 
@@ -313,18 +315,18 @@ function imageCalls({
       check();
       const { pull } = host.programs.get(image) ?? {};
       if (policy === 'Never' && pull === 'absent')
-        throw new Fault('RUNTIME_IMAGE_NEVER_PULL', `the image ${image} is not here`, 'never');
+        throw new KontikiError('RUNTIME_IMAGE_NEVER_PULL', `the image ${image} is not here`, 'never');
       if (policy !== 'Never' && host.download !== undefined) await host.download(image);
       if (policy !== 'Never') await take(host.latency.pull);
-      if (pull === 'private') throw new Fault('RUNTIME_IMAGE_PRIVATE', `this Pod may not use ${image}`, 'later');
-      if (pull === 'fails') throw new Fault('RUNTIME_IMAGE_PULL', `no such image: ${image}`, 'later');
+      if (pull === 'private') throw new KontikiError('RUNTIME_IMAGE_PRIVATE', `this Pod may not use ${image}`, 'later');
+      if (pull === 'fails') throw new KontikiError('RUNTIME_IMAGE_PULL', `no such image: ${image}`, 'later');
       const { user = host.imageUser ?? '' } = host.programs.get(image) ?? {};
       return { imageId: `sim:${image}`, pulled: policy === 'Always', bytes: 1, user };
     },
     listImages: () =>
       Promise.resolve([...host.programs.keys()].map((name) => ({ id: `sim:${name}`, names: [name], bytes: 1 }))),
-    saveImage: () => Promise.reject(new Fault('RUNTIME_UNSUPPORTED', 'simulated images are names', 'never')),
-    loadImages: () => Promise.reject(new Fault('RUNTIME_IMAGE_LOAD', 'simulated images are names', 'never')),
+    saveImage: () => Promise.reject(new KontikiError('RUNTIME_UNSUPPORTED', 'simulated images are names', 'never')),
+    loadImages: () => Promise.reject(new KontikiError('RUNTIME_IMAGE_LOAD', 'simulated images are names', 'never')),
     removeUnusedImage: () => Promise.resolve(host.unusedImages.pop()),
   };
 }

@@ -4,7 +4,7 @@
  * Imports: ports, base.
  * Read next: connection.ts (connections), http.ts (the other port over the same fabric).
  */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { LinkKind, LinkPeer, LinkTlsCredentials, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import type { SimNodeClock, SimWorld } from './clock.ts';
 import {
@@ -102,7 +102,7 @@ function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troub
       const error = fabric.unbindable.get(host);
       if (error !== undefined)
         return Promise.reject(
-          new Fault('NETWORK_LISTEN', `cannot listen on peer address ${host}:${port}: ${error}`, 'never'),
+          new KontikiError('NETWORK_LISTEN', `cannot listen on peer address ${host}:${port}: ${error}`, 'never'),
         );
       let identity = first;
       const accepted = new Set<SimTcpSocket>();
@@ -127,7 +127,9 @@ function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troub
             return { later: toGuests(end, hello, serverName) };
           if (!isTrusted(hello, identity.authorityPem)) return { refused: distrust(`${host}:${port}`) };
           if (kind === 'bulk' && refused.has(place.name))
-            return { refused: new Fault('NETWORK_UNREACHABLE', `${host}:${port} takes no bulk links now`, 'later') };
+            return {
+              refused: new KontikiError('NETWORK_UNREACHABLE', `${host}:${port} takes no bulk links now`, 'later'),
+            };
           for (const old of accepted) if (!place.ends.has(old)) accepted.delete(old);
           accepted.add(end);
           if (kind === 'bulk')
@@ -149,7 +151,7 @@ function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troub
         return Promise.resolve({ port: listener.port, renew, close });
       }
       const message = `peer address ${host}:${port} is in use by another process; stop it, or change peer.port`;
-      return Promise.reject(new Fault('NETWORK_ADDRESS_IN_USE', message, 'never'));
+      return Promise.reject(new KontikiError('NETWORK_ADDRESS_IN_USE', message, 'never'));
     },
     async connect({ address, kind, identity, expectedCommonName, serverName, frameBytesMax, timeoutMs }) {
       const at = address.lastIndexOf(':');
@@ -157,7 +159,7 @@ function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troub
       const hello: Hello = { kind, certificatePem, privateKeyPem, serverName };
       const call = { host: address.slice(0, at), port: Number(address.slice(at + 1)), hello, timeoutMs };
       const { end, answer } = await fabric.connect(place, call).catch((error: unknown) => {
-        throw connectFault(address, error);
+        throw connectError(address, error);
       });
       const peer = peerOf(answer as string, address);
       const trusted = verifySimCertificate(answer as string, identity.authorityPem, place.clock.wallMs());
@@ -165,7 +167,7 @@ function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troub
         return linkOf(end, peer, { frameBytesMax, troubles, kind });
       end.close('not trusted');
       if (!trusted) throw distrust(address);
-      throw new Fault(
+      throw new KontikiError(
         'NETWORK_CERTIFICATE',
         `${address} is node '${peer.commonName}', not '${expectedCommonName}'`,
         'later',
@@ -179,16 +181,20 @@ function peerOf(certificatePem: string, address: string): LinkPeer {
   return { commonName, organizations: [...organizations], fingerprint, address };
 }
 
-function distrust(address: string): Fault {
-  return new Fault('NETWORK_CERTIFICATE', `${address} and this node do not trust each other's certificates`, 'later');
+function distrust(address: string): KontikiError {
+  return new KontikiError(
+    'NETWORK_CERTIFICATE',
+    `${address} and this node do not trust each other's certificates`,
+    'later',
+  );
 }
 
-function connectFault(address: string, error: unknown): Fault {
-  if (isFault(error, 'FABRIC_TIMEOUT'))
-    return new Fault('NETWORK_TIMEOUT', `${address} did not answer in time`, 'later', error);
-  if (isFault(error, 'FABRIC_REFUSED'))
-    return new Fault('NETWORK_UNREACHABLE', `${address}: ${error.message}`, 'later', error);
-  return error as Fault;
+function connectError(address: string, error: unknown): KontikiError {
+  if (isKontikiError(error, 'FABRIC_TIMEOUT'))
+    return new KontikiError('NETWORK_TIMEOUT', `${address} did not answer in time`, 'later', error);
+  if (isKontikiError(error, 'FABRIC_REFUSED'))
+    return new KontikiError('NETWORK_UNREACHABLE', `${address}: ${error.message}`, 'later', error);
+  return error as KontikiError;
 }
 
 function linkOf(

@@ -1,5 +1,5 @@
 /** The volumes of simulated Pods, stored as plain data in their host's memory. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { createSimRuntimeCallHelpers, type SimRuntimeHost } from './runtime-host.ts';
@@ -32,7 +32,7 @@ export function createSimVolumes(host: SimRuntimeHost, clock: Clock): Volumes {
     async makeEmptyDir({ podUid, name, mustExist = false }) {
       await take(1);
       if (mustExist && !host.emptyDirs.has(`${podUid}/${name}`))
-        throw new Fault('RUNTIME_VOLUME_LOST', `/sim/volumes/${podUid}/${name} is missing`, 'later');
+        throw new KontikiError('RUNTIME_VOLUME_LOST', `/sim/volumes/${podUid}/${name} is missing`, 'later');
       host.emptyDirs.set(`${podUid}/${name}`, host.emptyDirs.get(`${podUid}/${name}`) ?? 0);
       return { hostPath: `/sim/volumes/${podUid}/${name}` };
     },
@@ -43,7 +43,7 @@ export function createSimVolumes(host: SimRuntimeHost, clock: Clock): Volumes {
     async openHostPath({ path, type }) {
       await take(1);
       if (host.badHostPaths.has(path))
-        throw new Fault('RUNTIME_VOLUME', `hostPath type check failed: ${path} is not a ${type}`, 'later');
+        throw new KontikiError('RUNTIME_VOLUME', `hostPath type check failed: ${path} is not a ${type}`, 'later');
     },
     async owners() {
       await take(1);

@@ -4,7 +4,7 @@
  */
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { findInvalidField, isNonNegativeInteger, boundedStringCheck, oneOfCheck } from '#src/base/shape.ts';
 
@@ -42,7 +42,8 @@ function serve(
 ): void {
   peers.onStream(method, (from, header, stream) => {
     const wrong = findInvalidField(header, ASKED);
-    if (wrong !== undefined) throw new Fault('TELEMETRY_QUESTION', `a question without a proper '${wrong}'`, 'never');
+    if (wrong !== undefined)
+      throw new KontikiError('TELEMETRY_QUESTION', `a question without a proper '${wrong}'`, 'never');
     const { question, body, timeoutMs } = header as { question: string; body: unknown; timeoutMs: number };
     const answer = ask(from, question, body, { timeoutMs: Math.min(timeoutMs, TIMEOUT_MS_MAX) });
     void answer
@@ -64,19 +65,21 @@ export const NO_TELEMETRY_CODE = 'TELEMETRY_NONE';
  */
 export function rejectPeerTelemetry(peers: Peers): void {
   for (const method of [METHOD, OF_AGENTS])
-    peers.onStream(method, () => Promise.reject(new Fault(NO_TELEMETRY_CODE, 'this node keeps no telemetry', 'never')));
+    peers.onStream(method, () =>
+      Promise.reject(new KontikiError(NO_TELEMETRY_CODE, 'this node keeps no telemetry', 'never')),
+    );
 }
 
 /**
- * Sends a telemetry request to another node. Faults: those of the other node's telemetry; WIRE_UNREACHABLE,
- * WIRE_REFUSED, WIRE_LOST; TELEMETRY_TIMEOUT.
+ * Sends a telemetry request to another node.
+ * @throws those of the other node's telemetry; WIRE_UNREACHABLE, WIRE_REFUSED, WIRE_LOST; TELEMETRY_TIMEOUT.
  */
 export const requestPeerTelemetry = (ground: Asking, node: string, asked: Asked): Promise<unknown> =>
   sendRequest(METHOD, ground, node, asked);
 
 /**
- * Sends an agent's request about the cluster to a server. Faults: those of `requestPeerTelemetry`, and any that the server responds
- * with.
+ * Sends an agent's request about the cluster to a server.
+ * @throws those of `requestPeerTelemetry`, and any that the server responds with.
  */
 export const requestServerTelemetry = (ground: Asking, server: string, asked: Asked): Promise<unknown> =>
   sendRequest(OF_AGENTS, ground, server, asked);
@@ -103,13 +106,26 @@ async function sendRequest(method: string, { peers, clock }: Asking, node: strin
     stream = await peers.openStream(node, method, asked);
     return unpacked(await allOf(stream));
   } catch (error) {
-    if (isFault(error, 'WIRE_REFUSED') && error.message.includes(`${FIXED_TEXTS.unknownStreamMethod} '${method}'`))
-      throw new Fault(NO_TELEMETRY_CODE, 'it runs an older release, and keeps no telemetry', 'never', error);
+    if (
+      isKontikiError(error, 'WIRE_REFUSED') &&
+      error.message.includes(`${FIXED_TEXTS.unknownStreamMethod} '${method}'`)
+    )
+      throw new KontikiError(NO_TELEMETRY_CODE, 'it runs an older release, and keeps no telemetry', 'never', error);
     // The message is reworded because users think in terms of nodes, not links.
-    if (isFault(error, 'WIRE_UNREACHABLE') && !isLate)
-      throw new Fault(error.code, `it cannot be reached (${errorMessageOf(error.cause ?? error)})`, error.retry, error);
+    if (isKontikiError(error, 'WIRE_UNREACHABLE') && !isLate)
+      throw new KontikiError(
+        error.code,
+        `it cannot be reached (${errorMessageOf(error.cause ?? error)})`,
+        error.retry,
+        error,
+      );
     if (!isLate) throw error;
-    throw new Fault('TELEMETRY_TIMEOUT', `${node} did not answer within ${asked.timeoutMs / 1000} s`, 'later', error);
+    throw new KontikiError(
+      'TELEMETRY_TIMEOUT',
+      `${node} did not answer within ${asked.timeoutMs / 1000} s`,
+      'later',
+      error,
+    );
   } finally {
     timer.cancel();
   }
@@ -122,7 +138,11 @@ async function allOf(stream: ByteStream): Promise<Uint8Array> {
     length += chunk.length;
     if (length > TELEMETRY_RESPONSE_BYTES_MAX) {
       stream.cancel('the answer is too long');
-      throw new Fault('TELEMETRY_TOO_MUCH', `an answer of more than ${TELEMETRY_RESPONSE_BYTES_MAX >> 20} MB`, 'never');
+      throw new KontikiError(
+        'TELEMETRY_TOO_MUCH',
+        `an answer of more than ${TELEMETRY_RESPONSE_BYTES_MAX >> 20} MB`,
+        'never',
+      );
     }
     chunks.push(chunk);
   }
@@ -149,7 +169,7 @@ const packed = (answer: unknown): Uint8Array =>
   answer instanceof Uint8Array ? marked(KINDS.bytes, answer) : marked(KINDS.json, jsonOf(answer));
 
 function packedFault(error: unknown): Uint8Array {
-  const { code, retry } = isFault(error) ? error : { code: 'TELEMETRY_FAILED', retry: 'later' };
+  const { code, retry } = isKontikiError(error) ? error : { code: 'TELEMETRY_FAILED', retry: 'later' };
   return marked(KINDS.fault, jsonOf({ code, message: errorMessageOf(error).slice(0, 10_000), retry }));
 }
 
@@ -159,7 +179,7 @@ function unpacked(bytes: Uint8Array): unknown {
   const value = JSON.parse(new TextDecoder().decode(content)) as unknown;
   if (bytes[0] === KINDS.json) return value;
   if (findInvalidField(value, FAULT) !== undefined)
-    throw new Fault('TELEMETRY_FAILED', 'another node gave an answer that this one cannot read', 'elsewhere');
-  const { code, message, retry } = value as { code: string; message: string; retry: Fault['retry'] };
-  throw new Fault(code, message, retry);
+    throw new KontikiError('TELEMETRY_FAILED', 'another node gave an answer that this one cannot read', 'elsewhere');
+  const { code, message, retry } = value as { code: string; message: string; retry: KontikiError['retry'] };
+  throw new KontikiError(code, message, retry);
 }

@@ -1,5 +1,5 @@
 /** Both ends of the requests with which a confined telemetry process has its node read files. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type {
   HostFilesystemUsage,
   ListedContainerLog,
@@ -30,7 +30,7 @@ export const createFileRequestHandlers = (files: MachineFiles): TelemetryRpcHand
   'files.read'(body) {
     const field = findInvalidField(body, READ_FIELDS);
     if (field !== undefined)
-      throw new Fault('TELEMETRY_REFUSED', `'${field}' of a request for a log is invalid`, 'never');
+      throw new KontikiError('TELEMETRY_REFUSED', `'${field}' of a request for a log is invalid`, 'never');
     const { name, from } = body as { name: string; from?: LogFilePosition };
     return files.readLog(name, from);
   },

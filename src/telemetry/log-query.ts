@@ -4,7 +4,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { parseLabelSelector } from '#src/api/selectors.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { sumDurationMs } from '#src/base/durations.ts';
 import type { LogFilter } from './log-requests.ts';
 import { compileLogPattern } from './pattern.ts';
@@ -24,7 +24,7 @@ export interface LogQuery extends Omit<LogFilter, 'namespaces'> {
 const NAMES = ['namespace', 'node', 'pod', 'container', 'labelSelector', 'search', 'regexp', 'trace'] as const;
 const OTHERS = ['since', 'until', 'limit', 'follow'];
 
-/** Reads all parameters. Faults: ApiError 400. */
+/** Reads all parameters. @throws ApiError 400. */
 export function parseLogQuery(query: URLSearchParams, nowMs: number): LogQuery {
   for (const name of query.keys())
     if (![...NAMES, ...OTHERS].includes(name))
@@ -57,7 +57,7 @@ export function parseLogQuery(query: URLSearchParams, nowMs: number): LogQuery {
   return { ...texts, sinceUs, untilUs, linesMax: Number(limit), follow: follow === 'true' };
 }
 
-/** Reads a time in microseconds: a duration before now, such as `2h` or `1h30m`, or a time in RFC 3339. Faults: ApiError 400. */
+/** Reads a time in microseconds: a duration before now, such as `2h` or `1h30m`, or a time in RFC 3339. @throws ApiError 400. */
 export function parseTimeParameterUs(name: string, text: string, nowMs: number): number {
   if (/^(\d+[smhd])+$/.test(text)) return Math.max(0, (nowMs - sumDurationMs(text)) * 1000);
   const ms = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d|$)/.test(text) ? Date.parse(text) : NaN;

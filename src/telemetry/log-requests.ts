@@ -58,7 +58,7 @@ export interface LogResponse {
   cursor: LogCursor;
 }
 
-/** Returns a predicate for the container runs that match the filter. Faults: ApiError for an invalid selector. */
+/** Returns a predicate for the container runs that match the filter. @throws ApiError for an invalid selector. */
 export function createContainerRunFilter({
   namespaces,
   pod,

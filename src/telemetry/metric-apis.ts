@@ -10,7 +10,7 @@ import type { Service } from '#src/api/objects/service.ts';
 import { formatQuantity } from '#src/api/quantity.ts';
 import { PODS, SERVICES } from '#src/api/resources.ts';
 import { formatLabels } from '#src/api/selectors.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { parseCompanionJson } from '#src/base/strict-json.ts';
 import type { Client } from '#src/client/client.ts';

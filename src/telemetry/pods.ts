@@ -7,7 +7,7 @@ import type { Service } from '#src/api/objects/service.ts';
 import { SERVICES } from '#src/api/resources.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { NodeMachineFiles } from '#src/base/ports/machine-files.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { NodeCache } from '#src/client/cache.ts';
@@ -99,7 +99,7 @@ export function createPodTelemetryHandlers({
       async 'logs.output'(body) {
         const asked = body as { id: string; since?: string };
         if (files?.hasContainer(asked.id) === false)
-          throw new Fault('RUNTIME_NOT_FOUND', 'this node has no container with that id', 'never');
+          throw new KontikiError('RUNTIME_NOT_FOUND', 'this node has no container with that id', 'never');
         return await outputOf(runtime, asked);
       },
       'logs.settings': () => settings(),

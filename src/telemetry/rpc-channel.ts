@@ -3,7 +3,7 @@
  * Read next: process/parts.ts (the requests that the process handles).
  */
 import { PendingCalls } from '#src/base/pending-calls.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
 /** The maximum number of requests that may await a response at once. */
@@ -12,7 +12,7 @@ export const PENDING_TELEMETRY_RPCS_MAX = 1000;
 export type TelemetryRpcMessage =
   | { type: 'ask'; id: number; question: string; body: unknown }
   | { type: 'answer'; id: number; answer: unknown }
-  | { type: 'fault'; id: number; code: string; message: string; retry: Fault['retry'] };
+  | { type: 'fault'; id: number; code: string; message: string; retry: KontikiError['retry'] };
 
 /** Handles one request. A Fault that it throws is passed to the requesting side. */
 export type TelemetryRpcHandler = (body: unknown) => unknown;
@@ -20,7 +20,8 @@ export type TelemetryRpcHandlers = Readonly<Record<string, TelemetryRpcHandler>>
 
 export interface TelemetryRpcChannel {
   /**
-   * Sends a request and waits for the response. Faults: TELEMETRY_TIMEOUT, TELEMETRY_BUSY, TELEMETRY_QUESTION (the
+   * Sends a request and waits for the response.
+   * @throws TELEMETRY_TIMEOUT, TELEMETRY_BUSY, TELEMETRY_QUESTION (the
    * other side has no such handler), TELEMETRY_LOST, and those of the handler.
    */
   ask(question: string, body: unknown, options: { timeoutMs: number }): Promise<unknown>;
@@ -29,11 +30,11 @@ export interface TelemetryRpcChannel {
   lost(why: string): void;
 }
 
-/** Finds the handler for a request name. Faults: TELEMETRY_QUESTION. */
+/** Finds the handler for a request name. @throws TELEMETRY_QUESTION. */
 export function findTelemetryRpcHandler(questions: TelemetryRpcHandlers, question: string): TelemetryRpcHandler {
   const handler = Object.hasOwn(questions, question) ? questions[question] : undefined;
   if (handler !== undefined) return handler;
-  throw new Fault('TELEMETRY_QUESTION', `the telemetry of this node does not know '${question}'`, 'elsewhere');
+  throw new KontikiError('TELEMETRY_QUESTION', `the telemetry of this node does not know '${question}'`, 'elsewhere');
 }
 
 export function createTelemetryRpcChannel(options: {
@@ -46,7 +47,11 @@ export function createTelemetryRpcChannel(options: {
   const pending = new PendingCalls({
     clock,
     errorOf: ({ method, timeoutMs }) =>
-      new Fault('TELEMETRY_TIMEOUT', `telemetry did not answer '${method}' within ${timeoutMs / 1000} s`, 'later'),
+      new KontikiError(
+        'TELEMETRY_TIMEOUT',
+        `telemetry did not answer '${method}' within ${timeoutMs / 1000} s`,
+        'later',
+      ),
   });
 
   let answering = 0;
@@ -56,10 +61,10 @@ export function createTelemetryRpcChannel(options: {
     try {
       // The other side's own limit counts only the requests that have not timed out, and it may ignore that limit.
       if (answering > 2 * PENDING_TELEMETRY_RPCS_MAX)
-        throw new Fault('TELEMETRY_BUSY', `${answering - 1} requests of telemetry are being answered`, 'later');
+        throw new KontikiError('TELEMETRY_BUSY', `${answering - 1} requests of telemetry are being answered`, 'later');
       send({ type: 'answer', id, answer: await findTelemetryRpcHandler(questions(), question)(body) });
     } catch (error) {
-      const { code, retry } = isFault(error) ? error : { code: 'TELEMETRY_FAILED', retry: 'later' as const };
+      const { code, retry } = isKontikiError(error) ? error : { code: 'TELEMETRY_FAILED', retry: 'later' as const };
       send({ type: 'fault', id, code, message: errorMessageOf(error), retry });
     } finally {
       answering -= 1;
@@ -70,7 +75,7 @@ export function createTelemetryRpcChannel(options: {
     ask(question, body, { timeoutMs }) {
       if (pending.size >= PENDING_TELEMETRY_RPCS_MAX)
         return Promise.reject(
-          new Fault(
+          new KontikiError(
             'TELEMETRY_BUSY',
             `${PENDING_TELEMETRY_RPCS_MAX} questions to telemetry wait for an answer`,
             'later',
@@ -81,8 +86,8 @@ export function createTelemetryRpcChannel(options: {
     take(message) {
       if (message.type === 'ask') void answer(message);
       else if (message.type === 'answer') pending.resolve(message.id, message.answer);
-      else pending.reject(message.id, new Fault(message.code, message.message, message.retry));
+      else pending.reject(message.id, new KontikiError(message.code, message.message, message.retry));
     },
-    lost: (why) => pending.rejectAll(new Fault('TELEMETRY_LOST', why, 'later')),
+    lost: (why) => pending.rejectAll(new KontikiError('TELEMETRY_LOST', why, 'later')),
   };
 }

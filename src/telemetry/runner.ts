@@ -1,5 +1,5 @@
 /** Keeps the telemetry process of this node running. A process that dies is started again; data that it had not yet written is lost. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { superviseChild } from '#src/base/supervised-child.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log, LogFields } from '#src/base/ports/log.ts';
@@ -23,7 +23,7 @@ export const TELEMETRY_HEAP_MB_MAX = 256;
 interface Runner {
   start(): void;
   stop(): void;
-  /** Sends a request to the telemetry process. Faults: TELEMETRY_OFF; those of `TelemetryRpcChannel.ask`. */
+  /** Sends a request to the telemetry process. @throws TELEMETRY_OFF; those of `TelemetryRpcChannel.ask`. */
   ask(question: string, body: unknown, options: { timeoutMs: number }): Promise<unknown>;
 }
 
@@ -93,10 +93,10 @@ export function createTelemetryRunner(options: {
     },
     async ask(question, body, { timeoutMs }) {
       if (companion.state === 'stopped')
-        throw new Fault('TELEMETRY_OFF', 'the telemetry of this node does not run', 'elsewhere');
+        throw new KontikiError('TELEMETRY_OFF', 'the telemetry of this node does not run', 'elsewhere');
       // After a crash the restart delay is honored, so that requests cannot restart the process in a busy loop.
       if (companion.state === 'ended')
-        throw new Fault('TELEMETRY_LOST', 'the telemetry of this node starts again', 'later');
+        throw new KontikiError('TELEMETRY_LOST', 'the telemetry of this node starts again', 'later');
       if (companion.state === 'waiting') companion.startNow();
       return await dialogue.ask(question, body, { timeoutMs });
     },

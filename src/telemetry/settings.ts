@@ -17,8 +17,8 @@ export interface TelemetrySettings {
 export const OBJECT_HISTORY_MB_DEFAULT = 64;
 
 /**
- * Reads the log settings and the Secrets that they name. `parse` reads YAML. Faults: ApiError if an object is
- * temporarily unreadable.
+ * Reads the log settings and the Secrets that they name. `parse` reads YAML.
+ * @throws ApiError if an object is temporarily unreadable.
  */
 export async function readLogSettingsWithSecrets(
   client: Client,

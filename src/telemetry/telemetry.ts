@@ -8,7 +8,7 @@
  * Read next: process/parts.ts (the requests that the process handles), between-nodes.ts.
  */
 import { fanOut } from '#src/base/fan-out.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
@@ -46,7 +46,7 @@ export interface Telemetry {
   /**
    * Sends a request to this node's telemetry process. The body is a JSON value, and the response is a JSON value or
    * bytes.
-   * Faults: those of the handler; TELEMETRY_TIMEOUT, TELEMETRY_LOST, TELEMETRY_BUSY.
+   * @throws those of the handler; TELEMETRY_TIMEOUT, TELEMETRY_LOST, TELEMETRY_BUSY.
    */
   ask: TelemetryRequester;
   /** Sends the same request to this node and all others, or only to `nodes`. Never rejects. */
@@ -130,11 +130,11 @@ export function createTelemetry(options: TelemetryOptions): Telemetry {
     const { answers, away } = await fanOut(nodes, async (node) => {
       if (node === nodeName) return await runner.ask(question, body, { timeoutMs });
       if (keeping.includes(node)) return await requestPeerTelemetry({ peers, clock }, node, asked);
-      throw new Fault(NO_TELEMETRY_CODE, 'the cluster has no node of this name', 'never');
+      throw new KontikiError(NO_TELEMETRY_CODE, 'the cluster has no node of this name', 'never');
     });
     const refused = away.map(({ node, error }) => {
-      const keepsNone = isFault(error, NO_TELEMETRY_CODE);
-      const isOlder = isFault(error, 'TELEMETRY_QUESTION');
+      const keepsNone = isKontikiError(error, NO_TELEMETRY_CODE);
+      const isOlder = isKontikiError(error, 'TELEMETRY_QUESTION');
       return { node, why: errorMessageOf(error), ...(keepsNone && { keepsNone }), ...(isOlder && { isOlder }) };
     });
     return { answers, away: refused };
@@ -148,7 +148,11 @@ export function createTelemetry(options: TelemetryOptions): Telemetry {
     others(asked) {
       const field = findInvalidField(asked, FORWARDED_FIELDS);
       if (field !== undefined)
-        throw new Fault('TELEMETRY_REFUSED', `a request with this '${field}' is not sent to other nodes`, 'never');
+        throw new KontikiError(
+          'TELEMETRY_REFUSED',
+          `a request with this '${field}' is not sent to other nodes`,
+          'never',
+        );
       const { question, body, timeoutMs } = asked as Parameters<typeof requestPeerTelemetry>[2];
       return askThese(others(), { question, body, timeoutMs: Math.ceil(timeoutMs) });
     },
@@ -190,8 +194,8 @@ export interface TelemetrySubsystemOptions {
   /** Sends a request to the node (see `questions` in `createTelemetry`). */
   askNode: (question: string, body: unknown, options: { timeoutMs: number }) => Promise<unknown>;
   /**
-   * Sends a request to another subsystem of this process. Faults: TELEMETRY_QUESTION if that subsystem is not open;
-   * those of its handler.
+   * Sends a request to another subsystem of this process.
+   * @throws TELEMETRY_QUESTION if that subsystem is not open; those of its handler.
    */
   askPart: (question: string, body: unknown) => Promise<unknown>;
   /** Sends the same request to the telemetry processes of all other nodes. Each `answer` is bytes or a JSON value. */

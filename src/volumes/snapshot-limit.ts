@@ -1,12 +1,13 @@
 /** The limit on the snapshots of one volume. Pure. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isBackupSnapshot, type VolumeRecord } from './record.ts';
 
 export const VOLUME_SNAPSHOTS_MAX = 256;
 
 /**
  * Checks that a volume may get the snapshot `name`. Those of backups and those of users are counted apart, so that neither
- * takes the other's place. Faults: VOLUME_CUTS.
+ * takes the other's place.
+ * @throws VOLUME_CUTS.
  */
 export function requireRoomForSnapshot(
   { id, snapshots }: Pick<VolumeRecord, 'id' | 'snapshots'>,
@@ -18,5 +19,5 @@ export function requireRoomForSnapshot(
   const message = isForBackup
     ? `the volume ${id} has ${limit} snapshots of earlier backups, which is the limit`
     : `the volume ${id} has ${limit} snapshots, which is the limit: delete some`;
-  throw new Fault('VOLUME_CUTS', message, 'never');
+  throw new KontikiError('VOLUME_CUTS', message, 'never');
 }

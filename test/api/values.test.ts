@@ -29,7 +29,7 @@ import {
   parseFieldSelector,
   parseLabelSelector,
 } from '#src/api/selectors.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 
 const quantities: [string, string, number, number][] = [
@@ -61,7 +61,7 @@ for (const [text, canonical, value, milli] of quantities) {
 test('parseQuantity rejects invalid text with QUANTITY_SYNTAX', (t) => {
   for (const text of ['', 'x', '1x', '1 Gi', '--1', '1.2.3', '1e', 'Ki', '1'.repeat(200)]) {
     t.true(
-      isFault(
+      isKontikiError(
         t.throws(() => parseQuantity(text)),
         'QUANTITY_SYNTAX',
       ),

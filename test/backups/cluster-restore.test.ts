@@ -22,7 +22,7 @@ import {
   readClusterRestore,
 } from '#src/backups/restore/cluster-restore-record.ts';
 import { runClusterRestore, type ClusterRestoreResult } from '#src/backups/restore/cluster-restore.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { changeLoadedImages } from '#src/client/loaded-images.ts';
@@ -72,7 +72,7 @@ async function lostCluster(
     open: (_key, value) => value,
     backup: 'monday.backup',
     async find(id) {
-      if (claimOf.get(id) === 'broken') throw new Fault('BACKUP_BROKEN', 'not a volume index', 'never');
+      if (claimOf.get(id) === 'broken') throw new KontikiError('BACKUP_BROKEN', 'not a volume index', 'never');
       return await Promise.resolve(['data', 'files'].includes(claimOf.get(id)!) ? content : undefined);
     },
     node: 'new',

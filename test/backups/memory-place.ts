@@ -2,7 +2,7 @@
 import { promisify } from 'node:util';
 import { zstdCompress, zstdDecompress } from 'node:zlib';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { backupAbsentFault, type BackupFileStore, type BackupTarget } from '#src/backups/places/target.ts';
+import { backupAbsentError, type BackupFileStore, type BackupTarget } from '#src/backups/places/target.ts';
 import type { CompressionCodec } from '#src/backups/format/sealed-files.ts';
 import { deriveVolumeBackupKey, type VolumeBackupStore } from '#src/backups/format/volumes.ts';
 
@@ -55,7 +55,7 @@ export function memoryTarget(files: Map<string, Uint8Array>): BackupTarget & { r
     reads: 0,
     open(name) {
       target.reads += 1;
-      return files.has(name) ? store.open(name) : Promise.reject(backupAbsentFault('memory', name));
+      return files.has(name) ? store.open(name) : Promise.reject(backupAbsentError('memory', name));
     },
     names: async (folder) => firstParts(await store.names(folder)),
     list: () => Promise.resolve(firstParts([...files.keys()])),

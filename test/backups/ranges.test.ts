@@ -14,7 +14,7 @@ import {
   type VolumeBackupStore,
   writeVolumeBackupIndex,
 } from '#src/backups/format/volumes.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import {
   collectPages,
   LOST_PAGE,
@@ -47,7 +47,7 @@ class Lab {
     for (const call of ['put', 'names', 'sizes', 'open'] as const)
       Object.assign(place, {
         [call]: async (...all: [string]) => {
-          if (call === 'put' && this.refuses(all[0])) throw new Fault('DISK_FULL', 'the place is full', 'later');
+          if (call === 'put' && this.refuses(all[0])) throw new KontikiError('DISK_FULL', 'the place is full', 'later');
           this.calls.push(`${call} ${all[0]}`);
           return (await Reflect.apply(target[call], target, all)) as unknown;
         },

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
 import { formatRestorePlan } from '#src/cli/commands/backup/restore.ts';
@@ -168,7 +168,10 @@ test('a restore that the place has interrupted goes on with its volume, unless o
     const volumes: Backup['volumes'] = {
       ...saved.volumes,
       find: async (id) => ({ ...(await saved.volumes.find(id))!, cutAt }),
-      fill: (_id, to) => (begun.push(to.id), Promise.reject(new Fault('BACKUP_S3', 'the bucket is away', 'later'))),
+      fill: (_id, to) => (
+        begun.push(to.id),
+        Promise.reject(new KontikiError('BACKUP_S3', 'the bucket is away', 'later'))
+      ),
     };
     return t.throwsAsync(done(world, planned(world, saved, { volumes })), { code: 'BACKUP_S3' });
   };

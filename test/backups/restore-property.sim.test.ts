@@ -7,7 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import { controllerOf, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { Client } from '#src/client/client.ts';
 import { createPrng, type Prng } from '#src/sim/random.ts';
 import { pickWithPrng } from '#src/search/modelled.ts';
@@ -284,7 +284,7 @@ async function scenario(t: ExecutionContext, seed: number): Promise<void> {
     }
     const isUndoable = await plane.run(undo(plane.admin)).then(
       () => true,
-      (error: unknown) => !isFault(error, 'RESTORE_NOT_SAVED'),
+      (error: unknown) => !isKontikiError(error, 'RESTORE_NOT_SAVED'),
     );
     if (isUndoable && (await run(undo, 1 + prng.below(40))) === undefined) await run(undo);
     await run((client) => planPreRestoreStateDeletion(local(client)));
@@ -320,7 +320,7 @@ async function underPolicy(
   const before = await stateOf(world);
   const isRefused = await world.plane.run(restore(local.client)).then(
     () => false,
-    (error: unknown) => isFault(error, 'RESTORE_REFUSED'),
+    (error: unknown) => isKontikiError(error, 'RESTORE_REFUSED'),
   );
   if (isRefused) t.deepEqual(await stateOf(world), before);
   else {

@@ -10,7 +10,7 @@ import { indexNameOf } from '#src/backups/format/backup-names.ts';
 import { uploadVolume, type VolumeUploadContext } from '#src/backups/write/volume-upload.ts';
 import { readVolumeBackupContent } from '#src/backups/format/volume-content.ts';
 import { readVolumeBackupIndex } from '#src/backups/format/volumes.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { CHECKSUMS_FILE } from '#src/volumes/process/checksums/checksum-epochs.ts';
 import { createChecksumPageCache } from '#src/volumes/process/checksums/checksum-file.ts';
@@ -80,7 +80,7 @@ class TwoCopies {
           holders: {
             nodesWith: () => NODES.filter((one) => one !== node),
             readRegion: (holder, { name, region }) => {
-              if (this.isOtherSilent) throw new Fault('VOLUME_LINK', 'no answer', 'later');
+              if (this.isOtherSilent) throw new KontikiError('VOLUME_LINK', 'no answer', 'later');
               return this.#copies.get(holder as Node)!.snapshots.readRegion(name, region);
             },
           },

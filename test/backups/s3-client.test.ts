@@ -3,7 +3,7 @@ import test from 'ava';
 import { encodeS3Component, type S3Credentials, signS3Request } from '#src/backups/places/s3-signature.ts';
 import { createS3BackupTarget } from '#src/backups/places/s3-target.ts';
 import type { BackupTarget } from '#src/backups/places/target.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { crypto } from './memory-place.ts';
 import { hurriedClock, refusal } from './s3-answers.ts';
@@ -62,7 +62,9 @@ test('a line that breaks for many tries does not end an S3 transfer, but a serve
   let failures = 5;
   const target = targetOf({
     fetch: () =>
-      (failures -= 1) < 0 ? Promise.resolve(ok()) : Promise.reject(new Fault('HTTP_UNREACHABLE', 'reset', 'later')),
+      (failures -= 1) < 0
+        ? Promise.resolve(ok())
+        : Promise.reject(new KontikiError('HTTP_UNREACHABLE', 'reset', 'later')),
   });
   await t.throwsAsync(target.list(), { code: 'HTTP_UNREACHABLE' });
   await target.list();

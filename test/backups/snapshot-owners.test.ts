@@ -1,7 +1,7 @@
 /** Tests that the snapshots of backups go when nothing owns them, and stay while something does. */
 import test from 'ava';
 import { SnapshotUsers } from '#src/backups/write/snapshot-owners.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { requireRoomForSnapshot } from '#src/volumes/snapshot-limit.ts';
 import { memoryTarget } from './memory-place.ts';
 import { WriterLab } from './writer-lab.ts';
@@ -16,7 +16,7 @@ function labWithOutage() {
   for (const call of ['put', 'write', 'list', 'names', 'open'] as const)
     Object.assign(place, {
       [call]: async (...all: [string]) => {
-        if (outage.refuses(call, all[0])) throw new Fault('DISK_PERMISSION', 'the place refuses', 'later');
+        if (outage.refuses(call, all[0])) throw new KontikiError('DISK_PERMISSION', 'the place refuses', 'later');
         return (await Reflect.apply(target[call], target, all)) as unknown;
       },
     });

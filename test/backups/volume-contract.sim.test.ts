@@ -9,7 +9,7 @@ import { findFilledRegions } from '#src/backups/restore/filled-regions.ts';
 import type { BackedUpVolumeContent } from '#src/backups/volume-backups.ts';
 import { uploadVolume } from '#src/backups/write/volume-upload.ts';
 import { type BackupExtent, readVolumeBackupIndex } from '#src/backups/format/volumes.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createSimHost } from '#src/lab/real/simulation/event-loop.ts';
 import { SimBackedUpVolumes } from '#src/search/worlds/backups/volumes.ts';
 import { createSimClaim } from '#src/search/worlds/volumes/process/actions.ts';
@@ -127,7 +127,7 @@ const pagesOf = (
     for await (const { offset, bytes } of content.read({ volume, ...of }))
       for (let at = 0; at < bytes.length; at += PAGE_BYTES) found.add((offset + at) / PAGE_BYTES);
     return PAGES.filter((page) => found.has(page));
-  }).catch((error: unknown) => (error as Fault).code);
+  }).catch((error: unknown) => (error as KontikiError).code);
 
 const digestsOf = async ({ use, volume }: Subject, of: { name: string; since?: string }) =>
   (await use((content) => content.digests!({ volume, first: 0, count: 2, ...of })))!;
@@ -193,7 +193,7 @@ test.serial('an interrupted restore keeps the regions that it has filled, and on
     async function* interrupted(): AsyncGenerator<BackupExtent> {
       for await (const piece of readVolumeBackupContent(store, index)) yield piece;
       yield { offset: 300 * PAGE_BYTES, bytes: buildNumberedPages(300, 1, 99) };
-      throw new Fault('BACKUP_S3', 'the bucket is away', 'later');
+      throw new KontikiError('BACKUP_S3', 'the bucket is away', 'later');
     }
     await t.throwsAsync(use((content) => content.fill(to, interrupted())));
     const kept = (await findKept())!;

@@ -22,7 +22,7 @@ import {
   type BackupWriteRequest,
   serveBackupWriteRequests,
 } from '#src/backups/write/writer.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { LoadedImage } from '#src/client/loaded-images.ts';
@@ -95,7 +95,7 @@ export class WriterLab {
       crypto,
       withArchive: async ({ wanted }, take) => {
         const archive = this.archives.get(wanted.digest);
-        if (archive === undefined) throw new Fault('KUBELET_NO_IMAGE', 'a has no such image', 'never');
+        if (archive === undefined) throw new KontikiError('KUBELET_NO_IMAGE', 'a has no such image', 'never');
         return await take(chunked(archive, 70_001));
       },
       installer: {
@@ -184,7 +184,7 @@ export class WriterLab {
       drop: (_volume, name) => Promise.resolve(void snapshots.delete(name)),
       release: (_volume, name) => Promise.resolve(void released.add(name)),
       read: ({ name, since = '' }) => {
-        if ((this.brokenReads -= 1) >= 0) throw new Fault('VOLUME_LINK', 'the connection has ended', 'later');
+        if ((this.brokenReads -= 1) >= 0) throw new KontikiError('VOLUME_LINK', 'the connection has ended', 'later');
         const changed = [...snapshots.get(name)!].filter(
           ([page, value]) => snapshots.get(since)?.get(page) !== value && !(since && this.unmarked.has(page)),
         );

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type LookupFunction } from 'node:net';
 import test from 'ava';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 
 test('messageOf reports the error of each address when all addresses of a host refuse the connection', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');

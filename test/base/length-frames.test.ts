@@ -1,5 +1,5 @@
 import test from 'ava';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 
 test('LengthPrefixedFrameReader returns complete messages however the stream is split into chunks', (t) => {
@@ -19,5 +19,5 @@ test('LengthPrefixedFrameReader returns complete messages however the stream is 
 
 test('LengthPrefixedFrameReader throws FRAME_TOO_LARGE as soon as it reads an oversized length', (t) => {
   const error = t.throws(() => new LengthPrefixedFrameReader(10).push(new Uint8Array([0, 0, 0, 11])));
-  t.true(isFault(error, 'FRAME_TOO_LARGE'));
+  t.true(isKontikiError(error, 'FRAME_TOO_LARGE'));
 });

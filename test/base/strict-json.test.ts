@@ -1,7 +1,7 @@
 /** Tests the API's JSON parser, which is strict, exact and bounded, and reports duplicate keys. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { JSON_DEPTH_MAX, parseStrictJson } from '#src/base/strict-json.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -27,7 +27,7 @@ test('parseStrictJson parses random text or throws a Fault, and rejects everythi
       try {
         parseStrictJson(text);
       } catch (error) {
-        t.true(isFault(error), String(error));
+        t.true(isKontikiError(error), String(error));
         parsed = false;
       }
       if (parsed) t.notThrows(() => JSON.parse(text) as unknown);
@@ -67,7 +67,7 @@ const refused: [string, string | Uint8Array, string][] = [
 for (const [what, input, code] of refused) {
   test(`parseStrictJson rejects ${what}`, (t) => {
     const error = t.throws(() => parseStrictJson(input));
-    t.true(isFault(error, code), `${String(error)} is not ${code}`);
+    t.true(isKontikiError(error, code), `${String(error)} is not ${code}`);
   });
 }
 

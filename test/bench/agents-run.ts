@@ -15,7 +15,7 @@ import type { Lease } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { NOT_READY_TAINT, UNREACHABLE_TAINT } from '#src/api/well-known.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';

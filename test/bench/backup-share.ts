@@ -20,7 +20,7 @@ import { createDirectoryBackupTarget } from '#src/backups/places/directory-targe
 import type { BackupTarget } from '#src/backups/places/target.ts';
 import { collectBackupContent } from '#src/backups/prune/collect.ts';
 import { findVolumeBackupContent } from '#src/backups/restore/volume-reader.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { BackupFolders } from '#src/host/backup-folders/backup-folders.ts';

@@ -3,7 +3,7 @@
  * servers.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { Http1Connection, type Tls } from './http1.ts';
 
 const RETRY_MS = 500;

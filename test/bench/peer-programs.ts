@@ -1,7 +1,7 @@
 /** Chooses the etcd and the Kubernetes that benchmarks compare with, and asks programs for their versions. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { findPrograms, type Programs } from '#test/kubernetes/control-plane.ts';
 import { onPath } from '#test/support/on-path.ts';
 import { cachedFolder } from './cached-folder.ts';

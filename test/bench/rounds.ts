@@ -2,7 +2,7 @@
  * Measures the sides of a comparison in rounds, and collects their figures.
  * Read next: comparison.ts (a whole run), comparison-table.ts (what is printed), kept-runs.ts (what is stored).
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { formatFigure } from './load.ts';
 import { Interrupted } from './scratch.ts';
 import { orderOfTurn } from './turns.ts';

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer as createHttpsServer } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
 import test from 'ava';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { observeClusterLiveness } from '#src/cli/commands/cluster/recover-guard.ts';
 import { followRestore } from '#src/cli/commands/backup/restore-progress.ts';
 import { requireGoodToken } from '#src/cli/commands/cluster/role.ts';
@@ -92,13 +92,13 @@ test('volume move keeps the old copy while the node of the new one does not answ
 });
 
 test('a restore command outlasts a node that misses requests, and says so once', async (t) => {
-  const late = new Fault('CLI_NO_ANSWER', 'a does not answer', 'later');
+  const late = new KontikiError('CLI_NO_ANSWER', 'a does not answer', 'later');
   const answers = [{ steps: ['one'] }, late, late, { steps: ['one', 'two'], end: {} }];
   const lines: string[] = [];
   const { end } = await followRestore<{ steps: string[]; end?: object }>({
     request() {
       const answer = answers.shift()!;
-      return answer instanceof Fault ? Promise.reject(answer) : Promise.resolve(answer);
+      return answer instanceof KontikiError ? Promise.reject(answer) : Promise.resolve(answer);
     },
     print: (line) => lines.push(line.trim()),
   });

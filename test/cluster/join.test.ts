@@ -8,7 +8,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 const crypto = createCrypto();
 const clock = createClock();
@@ -27,12 +27,12 @@ async function identity(): Promise<{ certificatePem: string; privateKeyPem: stri
   return { certificatePem, privateKeyPem, authorityPem: authority.certificatePem };
 }
 
-async function refusal(server: string, authorityPem = '', at: Pick<Clock, 'wallMs'> = clock): Promise<Fault> {
+async function refusal(server: string, authorityPem = '', at: Pick<Clock, 'wallMs'> = clock): Promise<KontikiError> {
   const token = formatJoinToken(crypto, authorityPem, 'secret');
   const joined = joinCluster({ http: createHttp(), crypto, clock: at, server, token, request });
   return await joined.then(
-    () => new Fault('JOINED', 'it was let in', 'never'),
-    (error: Fault) => error,
+    () => new KontikiError('JOINED', 'it was let in', 'never'),
+    (error: KontikiError) => error,
   );
 }
 

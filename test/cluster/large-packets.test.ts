@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { reachesVoterWithLargePackets } from '#src/cluster/large-packets.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 
@@ -12,7 +12,7 @@ function reaches(...codes: (string | undefined)[]): Promise<boolean> {
   return reachesVoterWithLargePackets(membership, {
     request(to, _method, payload) {
       const code = (payload as Uint8Array).length > 1200 ? codes[Number(to)] : undefined;
-      return code === undefined ? Promise.resolve([]) : Promise.reject(new Fault(code, 'no', 'later'));
+      return code === undefined ? Promise.resolve([]) : Promise.reject(new KontikiError(code, 'no', 'later'));
     },
   });
 }

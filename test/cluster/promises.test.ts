@@ -17,7 +17,7 @@ import { SimRaftGroup } from '#src/sim/consensus/group.ts';
 import type { ConsensusSimParams } from '#src/sim/consensus/knobs.ts';
 import { calmPeerNetworkQuality } from '#src/sim/consensus/network.ts';
 import { createPrng, type Prng } from '#src/sim/random.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isLong, seedsOf } from '#test/sim/seeds.ts';
 
 const STATES = isLong ? seedsOf(75) : 20;
@@ -115,7 +115,7 @@ class State {
       const there = this.group.nodes.get(to);
       return there && this.#isOpen(leader.id, to)
         ? Promise.resolve(this.#statusOf(there as RunningRaftGroupNode))
-        : Promise.reject(new Fault('WIRE_TIMEOUT', `${to} did not answer`, 'later'));
+        : Promise.reject(new KontikiError('WIRE_TIMEOUT', `${to} did not answer`, 'later'));
     };
     const ask = createClusterOverview({
       membership: leader.process.replica.members,

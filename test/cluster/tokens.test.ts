@@ -1,6 +1,6 @@
 /** Tests join tokens: who may join, until when and how often. */
 import test from 'ava';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { createJoinTokenRegistry, JOIN_TOKENS_MAX, parseJoinTokenTerms } from '#src/cluster/tokens.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 import { byHand } from '#test/support/hand-clock.ts';
@@ -17,7 +17,7 @@ test('a join token stops working when it expires, after its single use, or when 
   const refusal = async (work: Promise<unknown>): Promise<string> =>
     await work.then(
       () => 'done',
-      (error: unknown) => (isFault(error) ? error.message : String(error)),
+      (error: unknown) => (isKontikiError(error) ? error.message : String(error)),
     );
 
   await tokens.allow('aaaaaaaa1', parseJoinTokenTerms({ lifeSeconds: 3600 }, 0), 0);

@@ -1,6 +1,6 @@
 /** Tests which present images run under the pull policy Always, while no registry has them. */
 import test from 'ava';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createInstalledImageRecords } from '#src/drivers/engines/image-receipts.ts';
 import { createPulledImages } from '#src/drivers/engines/pulled-images.ts';
 import { createImageAccessControl } from '#src/drivers/image-access.ts';
@@ -23,7 +23,7 @@ for (const [title, origin, want] of cases)
         originOf: origin && (() => origin),
         pull() {
           pulls += 1;
-          return Promise.reject(new Fault('RUNTIME_IMAGE_PULL', 'pull access denied', 'later'));
+          return Promise.reject(new KontikiError('RUNTIME_IMAGE_PULL', 'pull access denied', 'later'));
         },
         list: () => Promise.resolve([]),
         load: () => Promise.resolve([]),

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { freeBuffer } from '#src/base/free-buffer.ts';
 import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import { requestVolumeContent, serveVolumeContentRequest } from '#src/drivers/volume-content-stream.ts';
@@ -79,7 +79,7 @@ test('the serving side closes its socket although it has not read all of the req
   t.timeout(20_000);
   const { client, served } = await serving(t, async function* () {
     yield { offset: 0, bytes: Buffer.alloc(4096) };
-    throw new Fault('VOLUME_FILLED', 'the volume is in use', 'never');
+    throw new KontikiError('VOLUME_FILLED', 'the volume is in use', 'never');
   });
   const closed = new Promise((resolve) => served.on('close', resolve));
   async function* upload(): AsyncGenerator<{ offset: number; bytes: Buffer }> {

@@ -2,7 +2,7 @@
  * Follows docs/first-week.md, docs/repair.md and docs/upgrade.md word for word, on three machines with a real systemd as process 1.
  * Read next: installed-steps.ts.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { needs } from '#test/support/needs.ts';
 import { whyNoSystemdMachines } from '#test/support/systemd-machines.ts';
 import { REPAIR, Site, TROUBLESHOOTING, UPGRADE, WEEK } from './installed-site.ts';

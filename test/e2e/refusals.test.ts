@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { readNodeStartOptions } from '#src/cli/commands/node/node-start.ts';
 import { background, createLab, eventually, MAIN, type Lab } from '#test/support/lab.ts';
 import { has } from '#test/support/needs.ts';
@@ -161,7 +161,7 @@ test.serial('a node rejects invalid settings with an error that names the settin
       // Call the function that `kontiki server` runs before it starts anything. A process for each invalid setting
       // would load a whole server each time.
       const error = await t.throwsAsync(readNodeStartOptions(given), { message });
-      t.true(isFault(error, 'CONFIG_INVALID'));
+      t.true(isKontikiError(error, 'CONFIG_INVALID'));
     }
     // These two errors are only detected by the starting node itself.
     writeFileSync(file, JSON.stringify({ ...base, ranges: { pods: '10.0.0.0/12', services: '10.8.0.0/16' } }));

@@ -4,7 +4,7 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createPrng, type Prng } from '#src/sim/random.ts';
 import { type Mutation, mutateBytes, pick } from './mutations.ts';
 

@@ -2,7 +2,7 @@
  * Decodes the requests that take the most memory for their size, each as large as telemetry accepts, and prints how each
  * ended. largest-requests.long.test.ts runs it with the heap of the telemetry process.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { ProtobufWriter } from '#src/base/protobuf.ts';
 import { decodeMsgpack } from '#src/telemetry/logs/forward/msgpack.ts';
 import { parseFluentdForwardMessage } from '#src/telemetry/logs/forward/server.ts';

@@ -2,7 +2,7 @@
  * Changes an input at random. Most changes of bytes break the lengths of protobuf or the syntax of JSON, so these two also
  * have changes that keep them intact. Repeating a part many times finds work that grows faster than its input.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { ProtobufReader, ProtobufWriter } from '#src/base/protobuf.ts';
 import type { Prng } from '#src/sim/random.ts';
@@ -98,7 +98,7 @@ function splitMessage(message: Buffer): EncodedField[] | undefined {
       fields.push({ encoded: Buffer.from(writer.done()), number, content });
     }
   } catch (error) {
-    if (!isFault(error, 'PROTOBUF')) throw error;
+    if (!isKontikiError(error, 'PROTOBUF')) throw error;
     return undefined;
   }
   return fields;

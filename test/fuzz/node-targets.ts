@@ -5,7 +5,7 @@ import { encode as encodeDns } from 'dns-packet';
 import { ApiError } from '#src/api/api-error.ts';
 import { encodeProtobufObject } from '#src/api/protobuf-encode.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { encodeSpdyFrame, type SpdyFrame } from '#src/base/spdy/frames.ts';
 import { SPDY_DICTIONARY, SpdyHeaderWriter } from '#src/base/spdy/header-block.ts';
 import { createSpdyConnection } from '#src/base/spdy/spdy.ts';
@@ -19,7 +19,7 @@ import { type FuzzTarget, piecesOf } from './fuzzer.ts';
 import { mutateJson, mutateProtobuf } from './mutations.ts';
 
 const JSON_SAMPLE = String.raw`{"a":[1,-2.5e3,true,null,{"b":"c\n\u00e9\ud83d\ude00"}],"big":12345678901234567890,"a":{}}`;
-const isJsonFault = (error: unknown): boolean => isFault(error) && error.code.startsWith('JSON_');
+const isJsonFault = (error: unknown): boolean => isKontikiError(error) && error.code.startsWith('JSON_');
 
 function isAccepted(parse: () => unknown): boolean {
   try {
@@ -126,7 +126,7 @@ export const NODE_TARGETS: FuzzTarget[] = [
     bytesMax: ANONYMOUS_JSON_BYTES_MAX,
     mutate: mutateJson,
     parse: (input) => parseJoinRequest(parseAnonymousJson(input)),
-    isRefusal: (error) => isFault(error) && error.retry === 'never',
+    isRefusal: (error) => isKontikiError(error) && error.retry === 'never',
   },
   {
     name: 'tokens',

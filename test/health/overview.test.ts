@@ -10,7 +10,7 @@ import type { CauseChainExplanation } from '#src/health/why/read-objects.ts';
 import { type ClusterOverview, createClusterOverview } from '#src/health/overview.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { Stage } from '#test/cluster/stage.ts';
 
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
@@ -72,7 +72,7 @@ test('the overview treats a member that lacks the RPC method as an older release
     wire: {
       onRequest: () => undefined,
       request: (id: string) =>
-        Promise.reject(new Fault(id === 'a' ? 'WIRE_NO_METHOD' : 'WIRE_UNREACHABLE', 'no method', 'never')),
+        Promise.reject(new KontikiError(id === 'a' ? 'WIRE_NO_METHOD' : 'WIRE_UNREACHABLE', 'no method', 'never')),
     } as unknown as Peers,
     status: () => ({ name: 'b', replica }) as unknown as KontikiNodeStatus,
   });

@@ -23,7 +23,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { resolveOutputFlags, writeCommandOutputs } from '#src/cli/output-flags.ts';
 import { prepareOutputFile, writeOutputFile } from '#src/host/output-file.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 
 function room(t: ExecutionContext): (name: string) => string {
   const directory = mkdtempSync(join(tmpdir(), 'kt-output-'));
@@ -140,5 +140,5 @@ test('an output file keeps its old content when writing or verifying the new con
   await t.throwsAsync(failing, { message: 'the node is gone' });
   t.is(readFileSync(at('file'), 'utf8'), 'old');
   t.deepEqual(readdirSync(at('.')), ['file']);
-  t.true(isFault(await t.throwsAsync(prepareOutputFile(at('file/x'))), 'CLI_CANNOT_WRITE'));
+  t.true(isKontikiError(await t.throwsAsync(prepareOutputFile(at('file/x'))), 'CLI_CANNOT_WRITE'));
 });

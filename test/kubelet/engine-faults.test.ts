@@ -3,7 +3,7 @@
  * and nothing else may be affected.
  */
 import test from 'ava';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ExecSession } from '#src/base/ports/runtime.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import { app, bench, condition, first } from './bench.ts';
@@ -13,10 +13,10 @@ type Call = (...args: unknown[]) => Promise<unknown>;
 
 const STREAM_POINTS: Point[] = ['in its output', 'in its exit'];
 const CALL_POINTS: Point[] = ['before its effect', 'after its effect'];
-/** The errors to inject. The last one simulates a driver that did not translate an error into a `Fault`. */
+/** The errors to inject. The last one simulates a driver that did not translate an error into a `KontikiError`. */
 const ERRORS = [
-  new Fault('RUNTIME_UNAVAILABLE', 'cut', 'later'),
-  new Fault('RUNTIME_REFUSED', 'refused', 'later'),
+  new KontikiError('RUNTIME_UNAVAILABLE', 'cut', 'later'),
+  new KontikiError('RUNTIME_REFUSED', 'refused', 'later'),
   new Error('EPIPE'),
 ];
 

@@ -1,7 +1,7 @@
 /** Tests that a container hanging in the engine affects only its own Pod, on the simulated engine in virtual time. */
 import test from 'ava';
 import { START_LIMITER_SLOT_HOLD_MS } from '#src/kubelet/start-limit.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { app, bench, first } from './bench.ts';
 
 test('hanging container starts do not block other Pods, even when they exceed the limit of concurrent starts', async (t) => {
@@ -65,7 +65,7 @@ test('a container whose state is unknown after a node restart is not created a s
 });
 
 test('a container whose start got no response and whose removal failed is removed before the next attempt', async (t) => {
-  const away = new Fault('RUNTIME_UNAVAILABLE', 'no answer', 'later');
+  const away = new KontikiError('RUNTIME_UNAVAILABLE', 'no answer', 'later');
   let isAway = true;
   const b = await bench(t, undefined, undefined, (runtime) => ({
     ...runtime,

@@ -9,7 +9,7 @@ import test from 'ava';
 import { extract } from 'tar-stream';
 import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { EnsuredImage, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
@@ -53,7 +53,7 @@ function pair(): [ByteStream, ByteStream] {
       },
       async read() {
         while (from.chunks.length === 0) await new Promise<void>((resolve) => (from.wake = resolve));
-        if (from.failure !== '') throw new Fault('WIRE_CANCELLED', from.failure, 'never');
+        if (from.failure !== '') throw new KontikiError('WIRE_CANCELLED', from.failure, 'never');
         return from.chunks.shift();
       },
       onClose: () => undefined,
@@ -89,7 +89,7 @@ function engine(registry: { image?: TinyImage }) {
       },
       async pull(image) {
         if (registry.image === undefined)
-          throw new Fault('RUNTIME_IMAGE_PULL', 'dial tcp: connection refused', 'later');
+          throw new KontikiError('RUNTIME_IMAGE_PULL', 'dial tcp: connection refused', 'later');
         tag(image, registry.image.digest);
       },
       async load(archive) {

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { SimNodeClock } from '#src/sim/clock.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { app, bench, condition, first, PODS } from './bench.ts';
 
 test('a container is stopped with the stopSignal of its spec, else that of its image, else SIGTERM', async (t) => {
@@ -131,7 +131,7 @@ for (const kind of ['livenessProbe', 'startupProbe'] as const)
   });
 
 test('an exec probe whose output and exit both fail is reported, and leaves no unhandled rejection', async (t) => {
-  const broken = new Fault('RUNTIME_START_FAILED', 'no such program', 'never');
+  const broken = new KontikiError('RUNTIME_START_FAILED', 'no such program', 'never');
   const { create, pass, pod, told } = await bench(t, (h) => h.programs.set('app', { exec: () => broken }));
   await create({ containers: [app({ readinessProbe: { exec: { command: ['absent'] }, periodSeconds: 1 } })] });
   await pass(5000);
@@ -387,7 +387,7 @@ test('the kubelet retries with back-off when the engine cannot stop the sandbox 
     ...runtime,
     async stopSandbox(id) {
       asked += 1;
-      if (isAway) throw new Fault('RUNTIME_UNAVAILABLE', 'no engine answers', 'later');
+      if (isAway) throw new KontikiError('RUNTIME_UNAVAILABLE', 'no engine answers', 'later');
       await runtime.stopSandbox(id);
     },
   });
@@ -409,7 +409,7 @@ test("a sandbox's IP address is released when the sandbox stopped but the engine
     ...runtime,
     async stopSandbox(id) {
       await runtime.stopSandbox(id);
-      if (isSilent) throw new Fault('RUNTIME_UNAVAILABLE', 'no answer came in time', 'later');
+      if (isSilent) throw new KontikiError('RUNTIME_UNAVAILABLE', 'no answer came in time', 'later');
     },
   });
   // This Pod CIDR has an address for only one Pod.
@@ -424,7 +424,7 @@ test("a sandbox's IP address is released when the sandbox stopped but the engine
 
 test("an evicted Pod's emptyDirs and sandbox are removed, even after an engine outage", async (t) => {
   let isAway = true;
-  const away = () => Promise.reject(new Fault('RUNTIME_UNAVAILABLE', 'no engine answers', 'later'));
+  const away = () => Promise.reject(new KontikiError('RUNTIME_UNAVAILABLE', 'no engine answers', 'later'));
   const wrap = (runtime: ContainerEngine): ContainerEngine => ({
     ...runtime,
     stopSandbox: (id) => (isAway ? away() : runtime.stopSandbox(id)),
@@ -462,7 +462,7 @@ test('a finished Pod has no network after a node restart, even if its volumes ar
   const wrap = (runtime: ContainerEngine, clock: SimNodeClock): ContainerEngine => ({
     ...runtime,
     stopSandbox: (id) =>
-      isLater ? runtime.stopSandbox(id) : Promise.reject(new Fault('RUNTIME_UNAVAILABLE', 'away', 'later')),
+      isLater ? runtime.stopSandbox(id) : Promise.reject(new KontikiError('RUNTIME_UNAVAILABLE', 'away', 'later')),
     volumes: {
       ...runtime.volumes,
       async makeEmptyDir(volume) {

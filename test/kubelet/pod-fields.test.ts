@@ -1,6 +1,6 @@
 /** Tests that the kubelet honours each Pod field as Kubernetes does, on the simulated engine in virtual time. */
 import type { RegistryCredentials, ContainerSpec } from '#src/base/ports/runtime.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import test from 'ava';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Service } from '#src/api/objects/service.ts';
@@ -311,7 +311,7 @@ test("an image is pulled with those of the Pod's imagePullSecrets that match its
 });
 
 test('a container with a private image restarts without a quorum if its pull Secret has already pulled that image', async (t) => {
-  const refused = new Fault('RUNTIME_IMAGE_PRIVATE', 'it has a login', 'never');
+  const refused = new KontikiError('RUNTIME_IMAGE_PRIVATE', 'it has a login', 'never');
   const b = await bench(t, undefined, undefined, (runtime) => ({
     ...runtime,
     ensureImage: (image, policy, credentials = []) =>

@@ -5,7 +5,7 @@ import https from 'node:https';
 import { createInterface } from 'node:readline';
 import { WebSocket } from 'ws';
 import { parse } from 'yaml';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 

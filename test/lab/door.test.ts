@@ -16,7 +16,7 @@ import {
 } from '#src/drivers/experiment/leases.ts';
 import { withFaultyLinks } from '#src/drivers/experiment/links.ts';
 import type { Transport, TransportLink } from '#src/base/ports/transport.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 
 const DEADLINE_MS = 20_000;
 
@@ -42,7 +42,7 @@ test('a full-disk fault fails writes while its lease lasts, and ends by itself w
   give({ kind: 'full-disk' }, 1500);
   await until(() => leases.find('full-disk') !== undefined);
   const error = await t.throwsAsync(file.write(8, [new Uint8Array(8)]));
-  t.true(isFault(error, 'DISK_FULL'));
+  t.true(isKontikiError(error, 'DISK_FULL'));
   await until(() => leases.find('full-disk') === undefined);
   await file.write(8, [new Uint8Array(8)]);
   await file.sync();
@@ -73,7 +73,7 @@ test('frames sent over a cut link arrive in order once the cut ends', async (t) 
   frame[0] = 9;
   t.deepEqual(arrived, [1]);
   t.is(leases.find('mute', 'n3'), undefined);
-  t.true(isFault(await t.throwsAsync(network.connect(options)), 'NETWORK_UNREACHABLE'));
+  t.true(isKontikiError(await t.throwsAsync(network.connect(options)), 'NETWORK_UNREACHABLE'));
   faulty.send(new Uint8Array([3]));
   await until(() => arrived.length === 3);
   t.deepEqual(arrived, [1, 2, 3]);

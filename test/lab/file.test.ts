@@ -4,7 +4,7 @@ import { requireLocalTargetSupport } from '#src/lab/real/nodes/local.ts';
 import { createLinkConditions, generateTimedFaults } from '#src/lab/measurement/chance.ts';
 import { readExperiment } from '#src/lab/measurement/read.ts';
 import type { LabCapabilities } from '#src/lab/measurement/tiers.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 
 const subject: LabCapabilities = {
   settings: {
@@ -183,7 +183,7 @@ const MISTAKES: [string, string, RegExp][] = [
 for (const [what, text, message] of MISTAKES)
   test(`in an experiment file, ${what} is reported with its line and field`, (t) => {
     const error = t.throws(() => read(text));
-    t.true(isFault(error, 'LAB_FILE'));
+    t.true(isKontikiError(error, 'LAB_FILE'));
     t.regex(error?.message ?? '', message);
   });
 

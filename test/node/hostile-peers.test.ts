@@ -8,7 +8,7 @@ import { readNodeIdentity } from '#src/cluster/identity.ts';
 import { createSimDisk } from '#src/sim/disk.ts';
 import { createSimLog } from '#src/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { Stage } from '#test/cluster/stage.ts';
 
@@ -167,7 +167,7 @@ test("every peer method rejects a member's invalid messages with a clear error, 
   t.timeout(900_000);
   const { stage, traitor, at } = await withTraitor();
   const { cluster } = stage;
-  /** Asserts that a request is rejected with a suitable `Fault`. */
+  /** Asserts that a request is rejected with a suitable `KontikiError`. */
   const refusal = async (what: string, asked: Promise<unknown>): Promise<void> => {
     let outcome: unknown = 'nothing yet';
     asked.then(
@@ -175,7 +175,7 @@ test("every peer method rejects a member's invalid messages with a clear error, 
       (error: unknown) => (outcome = error),
     );
     await stage.until(`${what} is answered`, () => outcome !== 'nothing yet');
-    if (!isFault(outcome)) t.fail(`${what}: ${brief(outcome)}`);
+    if (!isKontikiError(outcome)) t.fail(`${what}: ${brief(outcome)}`);
     else {
       // These codes would mean that the wire layer is masking an internal error.
       t.false(

@@ -1,6 +1,6 @@
 /** Tests of what an attacker can do on the peer links with the certificate from a stolen agent disk. */
 import test from 'ava';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { readNodeIdentity } from '#src/cluster/identity.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { createSimDisk } from '#src/sim/disk.ts';
@@ -61,7 +61,7 @@ async function steal(): Promise<{ stage: Stage; thief: Wire; outcome: (asked: Pr
       cluster.world,
       asked.then(
         () => 'answered',
-        (error: unknown) => `${isFault(error) ? error.code : ''}: ${errorMessageOf(error)}`,
+        (error: unknown) => `${isKontikiError(error) ? error.code : ''}: ${errorMessageOf(error)}`,
       ),
     );
   return { stage, thief, outcome };

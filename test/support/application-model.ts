@@ -12,7 +12,7 @@ import type {
 } from '#src/lab/application/testbed.ts';
 import { judgeApplicationRun } from '#src/lab/application/verdict.ts';
 import { sumDurationMs } from '#src/base/durations.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { byHand } from './hand-clock.ts';
 import type { Visit } from '#src/lab/application/history.ts';
 

@@ -1,6 +1,6 @@
 /** Sends requests to a server without a network, and records the response as it arrives. */
 import type { HttpClientIdentity, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 export interface FakeRequest {
   method?: string;
@@ -56,7 +56,7 @@ export function send(handle: (request: HttpRequest, response: HttpResponse) => v
     body: async (limits) => {
       if (asked.bodyless === true) return await new Promise<Uint8Array>(() => undefined);
       if (raw.length > limits.bytesMax)
-        throw new Fault('HTTP_BODY_TOO_LARGE', `more than ${limits.bytesMax} bytes`, 'never');
+        throw new KontikiError('HTTP_BODY_TOO_LARGE', `more than ${limits.bytesMax} bytes`, 'never');
       return raw;
     },
   };

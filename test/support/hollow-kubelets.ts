@@ -11,7 +11,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Proposer, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { decodeStoredObject, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectStoreKey } from '#src/server/registry/keys.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 
 /** The delay from a Pod's binding to its running container. */

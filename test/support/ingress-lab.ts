@@ -18,7 +18,7 @@ import type { Http } from '#src/base/ports/http.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { createSimCrypto } from '#src/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { definitions } from '../../.build/generators/gateway-api/definitions.ts';
 import { controlPlane } from './control-plane.ts';
 import { usualAnswersInMemory } from './usual-answers.ts';
@@ -64,11 +64,12 @@ function playAuthority(crypto: Crypto, ask: (url: string, host: string) => strin
   };
   const orderAt = (url: string): PlayedAuthority['orders'][number] => {
     const found = played.orders[Number(url.split('/').at(-1))];
-    if (found === undefined) throw new Fault('ACME_REFUSED', `there is no order ${url}`, 'never');
+    if (found === undefined) throw new KontikiError('ACME_REFUSED', `there is no order ${url}`, 'never');
     return found;
   };
   async function open(settings: AcmeSettings) {
-    if (played.isGone) throw new Fault('ACME_UNREACHABLE', 'nobody answers', 'later', { againMs: played.busyMs });
+    if (played.isGone)
+      throw new KontikiError('ACME_UNREACHABLE', 'nobody answers', 'later', { againMs: played.busyMs });
     played.opened.push(settings);
     return {
       renewal: async () => played.renewal,

@@ -1,6 +1,6 @@
 /** A single in-memory replica without consensus: every proposal is applied at once, and every read is confirmed. */
 import type { Proposer, StoreCommand, Transaction, TransactionResult } from '#src/base/store/command.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
 import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
@@ -55,7 +55,7 @@ export function memoryReplica({ keepsLog = true }: { keepsLog?: boolean } = {}):
   const proposer: Proposer = {
     propose: async (transactions) => {
       if (transactions.length > limits.transactionsMax) {
-        throw new Fault('REPLICA_TOO_LARGE', `more than ${limits.transactionsMax} transactions`, 'never');
+        throw new KontikiError('REPLICA_TOO_LARGE', `more than ${limits.transactionsMax} transactions`, 'never');
       }
       counts.proposed += 1;
       const act = interference;
@@ -72,7 +72,7 @@ export function memoryReplica({ keepsLog = true }: { keepsLog?: boolean } = {}):
     confirm: async (freshness) => {
       if (freshness.type === 'linearizable') counts.confirmed += 1;
       if (freshness.type === 'atLeast' && freshness.revision > store.revision) {
-        throw new Fault(
+        throw new KontikiError(
           'REPLICA_FUTURE_REVISION',
           `revision ${freshness.revision} is ahead of ${store.revision}`,
           'later',

@@ -6,7 +6,7 @@
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import { findKindByResource, findKindByName, BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Client, Write } from '#src/client/client.ts';
 import { createSimLog } from '#src/sim/log.ts';

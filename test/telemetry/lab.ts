@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { MessageToTelemetry } from '#src/telemetry/messages.ts';
 import { createTelemetry, type Telemetry, type TelemetryOptions } from '#src/telemetry/telemetry.ts';
@@ -69,7 +69,8 @@ export function telemetryLab(
       onStream: (_method, handle) => void streams.set(nodeName, handle),
       async openStream(node, _method, header) {
         const handle = streams.get(node);
-        if (handle === undefined || cut.has(node)) throw new Fault('WIRE_UNREACHABLE', `${node} is away`, 'later');
+        if (handle === undefined || cut.has(node))
+          throw new KontikiError('WIRE_UNREACHABLE', `${node} is away`, 'later');
         const [own, other] = streamPair();
         await handle(nodeName, JSON.parse(JSON.stringify(header)), other);
         return own;

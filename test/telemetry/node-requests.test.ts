@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { parse } from 'yaml';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { ListedContainerLog, LogFileChunk } from '#src/base/ports/machine-files.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -36,7 +36,7 @@ async function playTelemetry(t: ExecutionContext) {
   const passedOn: string[] = [];
   const passOn = (what: string): Promise<never> => {
     passedOn.push(what);
-    return Promise.reject(new Fault('AWAY', 'nothing answers', 'later'));
+    return Promise.reject(new KontikiError('AWAY', 'nothing answers', 'later'));
   };
   let toNode = (_message: unknown): void => undefined;
   const own = createTelemetryRpcChannel({ clock, send: (message) => toNode(message), questions: () => ({}) });

@@ -1,6 +1,6 @@
 /** Tests of requests to the telemetry process of the local node and of other nodes. */
 import test from 'ava';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { telemetryLab } from './lab.ts';
 
 const timeoutMs = 5000;
@@ -10,7 +10,7 @@ const says = (node: string) => ({
       'greeting.say': (body: unknown) => `${node} greets ${String(body)}`,
       'greeting.bytes': () => new Uint8Array([1, 2, 3]),
       'greeting.refuse': () => {
-        throw new Fault('GREETING_RUDE', 'no greeting today', 'never');
+        throw new KontikiError('GREETING_RUDE', 'no greeting today', 'never');
       },
       'greeting.never': () => new Promise(() => undefined),
     },

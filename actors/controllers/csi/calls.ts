@@ -28,7 +28,7 @@ import {
   REPLICATED_VOLUME_DRIVER,
 } from '#src/api/volume-binding.ts';
 import { SERVER_NODE_LABEL } from '#src/api/well-known.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { grpcStatusIn } from '#src/base/fixed-texts.ts';
 import type { ControllerContext } from '../context.ts';
 import type { Informers } from '../informers.ts';
@@ -143,7 +143,8 @@ export async function callCsiController(
   context: ControllerContext,
   call: { node: string; driver: string; method: string; request: object },
 ): Promise<object> {
-  if (context.callDriver === undefined) throw new Fault('CONTROLLER_CSI', 'no node can be asked for a driver', 'never');
+  if (context.callDriver === undefined)
+    throw new KontikiError('CONTROLLER_CSI', 'no node can be asked for a driver', 'never');
   return await context.callDriver(call);
 }
 

@@ -6,7 +6,7 @@ import { deepEqual, formatTime } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { IntentContext } from '../intent-context.ts';
 import { callCsiController, readCsiSecret, volumeCapabilityOnNode } from './calls.ts';
 

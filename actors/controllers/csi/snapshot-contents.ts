@@ -24,7 +24,7 @@ import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { backoffMs } from '#src/base/backoff.ts';
 import { parseExactInteger } from '#src/base/exact-integers.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { grpcStatusIn } from '#src/base/fixed-texts.ts';
 import type { ControllerContext } from '../context.ts';
 import { findStoredObject } from '../find-stored.ts';

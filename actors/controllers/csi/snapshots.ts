@@ -35,7 +35,7 @@ import { isClaimBound, LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
 import type { MetadataOnlyObject } from '#src/client/cache.ts';
 import type { EventInput } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '../context.ts';
 import { createKeyedLoop, type ControlLoop } from '../control-loop.ts';
@@ -211,7 +211,7 @@ async function reconcileSnapshot(
     if (its !== undefined) await showContent(duty, snapshot, its);
     return undefined;
   } catch (error) {
-    if (!(error instanceof SnapshotFault)) throw error;
+    if (!(error instanceof SnapshotError)) throw error;
     return await reportSnapshotError(duty, snapshot, error);
   }
 }
@@ -222,19 +222,20 @@ function retryAfterMs({ clock }: ControllerContext, since: string): number {
 }
 
 /** A snapshot's failure, as reported in its Event and status. The snapshot is retried. */
-class SnapshotFault extends Fault {
+class SnapshotError extends KontikiError {
   readonly reason: string;
   constructor(reason: string, message: string) {
     super('CONTROLLER_SNAPSHOT', message, 'later');
     this.reason = reason;
   }
 }
-const failed = (why: string): SnapshotFault =>
-  new SnapshotFault('SnapshotContentCreationFailed', `Failed to create snapshot content with error ${why}`);
+const failed = (why: string): SnapshotError =>
+  new SnapshotError('SnapshotContentCreationFailed', `Failed to create snapshot content with error ${why}`);
 
 /**
  * Creates the content for a snapshot of a claim. Returns undefined if the default class had to be written to the
- * snapshot first, which requeues it. Faults: `SnapshotFault`.
+ * snapshot first, which requeues it.
+ * @throws `SnapshotError`.
  */
 async function makeContent(
   duty: VolumeSnapshotStepContext,
@@ -244,7 +245,7 @@ async function makeContent(
   const { metadata, spec, status } = snapshot;
   const claimName = spec.source.persistentVolumeClaimName;
   if (claimName === undefined || status?.boundVolumeSnapshotContentName !== undefined)
-    throw new SnapshotFault(
+    throw new SnapshotError(
       'SnapshotContentMissing',
       `VolumeSnapshotContent ${snapshotContentNameOf(snapshot)} is missing`,
     );
@@ -292,7 +293,7 @@ async function makeContent(
   return made as VolumeSnapshotContent;
 }
 
-/** Returns the claim and the volume that a snapshot is to be taken of. Faults: `SnapshotFault`. */
+/** Returns the claim and the volume that a snapshot is to be taken of. @throws `SnapshotError`. */
 function sourceOf(
   { informers }: ControllerContext,
   { namespace, name }: { namespace: string; name: string },
@@ -311,7 +312,7 @@ function sourceOf(
   return { claim, volume };
 }
 
-/** Returns the VolumeSnapshotClass that a snapshot names, or the driver's default class. Faults: `SnapshotFault`. */
+/** Returns the VolumeSnapshotClass that a snapshot names, or the driver's default class. @throws `SnapshotError`. */
 async function classFor(
   { context }: VolumeSnapshotStepContext,
   { spec }: VolumeSnapshot,
@@ -340,7 +341,7 @@ async function classFor(
   throw failed(`${defaults.length} default snapshot classes were found for the driver ${driver}: ${all}`);
 }
 
-/** Binds a pre-provisioned content to its snapshot. Faults: `SnapshotFault`, if the content refers to another snapshot. */
+/** Binds a pre-provisioned content to its snapshot. @throws `SnapshotError`, if the content refers to another snapshot. */
 async function bindContent(
   { context, term }: VolumeSnapshotStepContext,
   { metadata, spec }: VolumeSnapshot,
@@ -349,13 +350,13 @@ async function bindContent(
   const { name } = content.metadata;
   const { volumeSnapshotRef: of } = content.spec;
   if (!isContentOfSnapshot({ metadata, spec }, content))
-    throw new SnapshotFault(
+    throw new SnapshotError(
       'SnapshotContentMisbound',
       `VolumeSnapshotContent [${name}] is bound to a different snapshot`,
     );
   if (spec.source.volumeSnapshotContentName !== undefined && content.spec.source.snapshotHandle === undefined) {
     const why = 'VolumeSnapshotContent is dynamically provisioned while expecting a pre-provisioned one';
-    throw new SnapshotFault('SnapshotContentMismatch', why);
+    throw new SnapshotError('SnapshotContentMismatch', why);
   }
   if ((of.uid ?? '') !== '') return content;
   const className = spec.volumeSnapshotClassName;
@@ -405,7 +406,7 @@ const binaryText = (bytes: number | bigint): string =>
 async function reportSnapshotError(
   duty: VolumeSnapshotStepContext,
   snapshot: VolumeSnapshot,
-  { reason, message }: SnapshotFault,
+  { reason, message }: SnapshotError,
 ): Promise<string> {
   recordEvent(duty.context, snapshot, { type: 'Warning', reason, message });
   const now = formatTime(duty.context.clock.wallMs());

@@ -6,7 +6,7 @@ import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Write, Client } from '#src/client/client.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { PodBinding } from '../binder.ts';
 import type { PodInfo } from '../pod-info.ts';
 import { writeUntilOutcomeKnown, type LeaderWriteContext } from '../write-retries.ts';

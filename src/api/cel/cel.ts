@@ -11,7 +11,7 @@
  *   if (!outcome.ok) return outcome.error.message; // also if the budget is spent: outcome.error.kind === 'budget'
  *   outcome.value; outcome.cost;                   // a CelValue (celToJson converts it) and the units spent
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { CelExpr } from './ast.ts';
 import { typeCheckCelExpression } from './check.ts';
 import { CelFailure } from './failure.ts';

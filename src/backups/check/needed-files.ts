@@ -24,8 +24,8 @@ export interface NeededFiles {
 }
 
 /**
- * `time` is that of a backup that was finished, or that is about to get the manifest `unwritten`. Faults: BACKUP_BROKEN for a
- * damaged index, and those of the place.
+ * `time` is that of a backup that was finished, or that is about to get the manifest `unwritten`.
+ * @throws BACKUP_BROKEN for a damaged index, and those of the place.
  */
 export async function listNeededFiles(
   place: BackupFileStore,

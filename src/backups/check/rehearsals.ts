@@ -20,7 +20,7 @@ import {
   type ResourceRef,
 } from '#src/api/resources.ts';
 import { LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -106,7 +106,11 @@ export async function rehearseRestore(
         throw error;
       }
       if (clock.monotonicMs() > untilMs)
-        throw new Fault('REHEARSAL_STUCK', `the namespace ${RESTORE_REHEARSAL_NAMESPACE} does not go away`, 'later');
+        throw new KontikiError(
+          'REHEARSAL_STUCK',
+          `the namespace ${RESTORE_REHEARSAL_NAMESPACE} does not go away`,
+          'later',
+        );
       await pause(clock, POLL_MS);
     }
   }

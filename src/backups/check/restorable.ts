@@ -11,10 +11,10 @@ import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Client } from '#src/client/client.ts';
 import { chooseNodesForVolumeCopies, type VolumeCopyCandidateNode } from '#src/volumes/records/placement.ts';
-import { noRoomForVolumeFault } from '#src/volumes/records/space.ts';
+import { noRoomForVolumeError } from '#src/volumes/records/space.ts';
 import { isCoveredByBackups } from '../coverage.ts';
 import { RESTORE_REHEARSAL_NAMESPACE } from '../format/backup-names.ts';
 import type { NamespaceBackup } from '../restore/namespace-backup.ts';
@@ -46,8 +46,8 @@ export interface RestorabilityCheck extends RestoreClusterAccess {
 }
 
 /**
- * Returns what stands in the way, each as `NAMESPACE: reason`. An error means that it is unknown. Faults: BACKUP_CHECK_SLOW,
- * and those of the place and of the cluster's API.
+ * Returns what stands in the way, each as `NAMESPACE: reason`. An error means that it is unknown.
+ * @throws BACKUP_CHECK_SLOW, and those of the place and of the cluster's API.
  */
 export async function findRestoreObstacles(check: RestorabilityCheck): Promise<string[]> {
   const obstacles: string[] = [];
@@ -82,7 +82,7 @@ async function* checkNamespaces(check: RestorabilityCheck): AsyncGenerator<strin
     for (const item of restorableObjectsOf(objects, namespace).filter((one) => hasRules || isPodItem(one))) {
       if (clock.monotonicMs() >= untilMs) {
         const message = `the check has reached ${namespace} after ${CHECK_MS_MAX / 60_000} minutes of dry runs`;
-        throw new Fault('BACKUP_CHECK_SLOW', message, 'later');
+        throw new KontikiError('BACKUP_CHECK_SLOW', message, 'later');
       }
       const message = await dryRunRestoredObject(client, item);
       if (message !== undefined) add({ action: `creating ${item.title}`, message });
@@ -117,8 +117,8 @@ async function planInPlace(check: RestorabilityCheck, backup: NamespaceBackup): 
       ...findFillsWithoutRoom(fills, await check.room()),
     ];
   } catch (error) {
-    if (isFault(error, 'RESTORE_ENDING')) return [];
-    if (isFault(error, 'RESTORE_REFUSED') || isFault(error, 'RESTORE_SAVED')) return [error.message];
+    if (isKontikiError(error, 'RESTORE_ENDING')) return [];
+    if (isKontikiError(error, 'RESTORE_REFUSED') || isKontikiError(error, 'RESTORE_SAVED')) return [error.message];
     throw error;
   }
 }
@@ -131,10 +131,10 @@ function findFillsWithoutRoom(
   const nodes = room.map((one) => ({ ...one }));
   return fills.flatMap(({ claim, to: { bytes, copies, node }, isResumed }) => {
     if (node !== undefined || isResumed === true) return [];
-    if (nodes.length === 0) throw new Fault('VOLUME_NO_NODE', 'no node has reported its free space', 'later');
+    if (nodes.length === 0) throw new KontikiError('VOLUME_NO_NODE', 'no node has reported its free space', 'later');
     const chosen = chooseNodesForVolumeCopies(nodes, { bytes, count: copies });
     for (const one of chosen) one.freeBytes -= bytes;
-    return chosen.length > 0 ? [] : [`a new volume for ${claim}: ${noRoomForVolumeFault(bytes, nodes).message}`];
+    return chosen.length > 0 ? [] : [`a new volume for ${claim}: ${noRoomForVolumeError(bytes, nodes).message}`];
   });
 }
 

@@ -4,7 +4,7 @@
  * directory.
  */
 import { allClusterKeys, clusterKeyIdOf } from '#src/cluster/own-key.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ClusterKeyring } from '#src/cluster/identity.ts';
 
 export { clusterKeyIdOf as backupKeyId };
@@ -16,7 +16,7 @@ export function formatBackupKeyFile({ clusterId, clusterKey }: { clusterId: stri
 
 /**
  * Reads a key file or a pki.json, which also has the cluster's earlier keys. `keyId` is that of the backup to decrypt.
- * Faults: BACKUP_KEY; no message quotes the file's content.
+ * @throws BACKUP_KEY; no message quotes the file's content.
  */
 export function readBackupKey(text: string, name: string, keyId?: string): string {
   let keys: string[] = [];
@@ -27,13 +27,13 @@ export function readBackupKey(text: string, name: string, keyId?: string): strin
   }
   const [first] = keys;
   if (first !== undefined) return keys.find((key) => clusterKeyIdOf(key) === keyId) ?? first;
-  throw notAKeyFileFault(name);
+  throw notAKeyFileError(name);
 }
 
-export function notAKeyFileFault(name: string): Fault {
+export function notAKeyFileError(name: string): KontikiError {
   const what =
     "the file of 'kontiki backup schedule --key' or 'kontiki secrets key', the one that 'kontiki snapshot save' wrote beside the backup, or pki.json of a node of that cluster";
-  return new Fault('BACKUP_KEY', `${name} holds no key of a cluster; name ${what}`, 'never');
+  return new KontikiError('BACKUP_KEY', `${name} holds no key of a cluster; name ${what}`, 'never');
 }
 
 const isKey = (key: unknown): key is string => typeof key === 'string' && /^[0-9a-f]{64}$/.test(key);

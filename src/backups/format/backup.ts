@@ -10,7 +10,7 @@
 import { keyringForStoreState, clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { ClusterKeyring } from '#src/cluster/identity.ts';
@@ -126,9 +126,10 @@ export async function readBackupHeader(
   return header && { header, lineEnd };
 }
 
-/** Reads and verifies the entire file. Faults: BACKUP_BROKEN says what is wrong with it. */
+/** Reads and verifies the entire file. @throws BACKUP_BROKEN says what is wrong with it. */
 export async function openBackup(source: BackupSource, name = 'this file'): Promise<VerifiedBackup> {
-  const broken = (why: string): Fault => new Fault('BACKUP_BROKEN', `${name} cannot be used: ${why}`, 'never');
+  const broken = (why: string): KontikiError =>
+    new KontikiError('BACKUP_BROKEN', `${name} cannot be used: ${why}`, 'never');
   const begun = await readBackupHeader(source);
   if (begun === undefined) throw broken('it is not a Kontiki snapshot');
   const { header, lineEnd } = begun;

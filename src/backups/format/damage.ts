@@ -2,7 +2,7 @@
  * The record of damage at a place. Whoever reads a damaged file writes NAME.damaged beside it. From then on the file
  * counts as absent, for every node and for the plan of every restore, and the next backup sends its content again.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { fnvText } from '#src/base/fnv1a.ts';
 import type { BackupFolder } from '../places/target.ts';
 
@@ -36,15 +36,17 @@ export type FileReading<T> = { state: 'read'; value: T } | { state: 'absent' | '
 
 /**
  * Reads a file, and tells damage from a place that is away. A file is damaged only if it fails twice, and the place
- * answers in between. Faults: those of the place.
+ * answers in between.
+ * @throws those of the place.
  */
 export async function readOrFindDamage<T>(of: BackupFolder, read: () => Promise<T>): Promise<FileReading<T>> {
   for (let isRepeated = false; ; isRepeated = true) {
     try {
       return { state: 'read', value: await read() };
     } catch (error) {
-      if (isFault(error, 'BACKUP_ABSENT') || isFault(error, 'DISK_NOT_FOUND')) return { state: 'absent', error };
-      if (!isFault(error, 'BACKUP_BROKEN') && !isFault(error, 'DISK_IO')) throw error;
+      if (isKontikiError(error, 'BACKUP_ABSENT') || isKontikiError(error, 'DISK_NOT_FOUND'))
+        return { state: 'absent', error };
+      if (!isKontikiError(error, 'BACKUP_BROKEN') && !isKontikiError(error, 'DISK_IO')) throw error;
       if (isRepeated) return { state: 'damaged', error };
     }
     await of.place.names(of.folder);

@@ -8,7 +8,7 @@
  * hold and then reads; the pruning deletes the backup's own file and then lists the holds again before it deletes content.
  * So a restore that has found the backup's file after its hold was written keeps all that it needs.
  */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { type BackupLocation, manifestFolderOf } from './manifest.ts';
@@ -36,7 +36,7 @@ export async function withBackupHold<T>(
     place.put(pathOf(written + 1), new TextEncoder().encode('a restore reads this backup\n')).then(
       () => ((written += 1) > 1 ? release(written - 1) : undefined),
       (error: unknown) => {
-        const why = isFault(error, 'DISK_PERMISSION') ? 'it can only be read' : errorMessageOf(error);
+        const why = isKontikiError(error, 'DISK_PERMISSION') ? 'it can only be read' : errorMessageOf(error);
         if (!hasSaid)
           say(
             `warning: a hold on the backup cannot be written to ${place.place} (${why}). ` +

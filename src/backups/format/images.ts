@@ -9,7 +9,7 @@
  * chunk, or that a retry adds to an index, gets `~N` before its suffix.
  * Read next: tar-chunks.ts, ../image-backups.ts (where the archives come from and go to).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { indexesAmong, newestIndexAt } from './backup-names.ts';
 import { decodeCheckedJson, encodeCheckedJson } from './checked-json.ts';
@@ -134,9 +134,9 @@ async function storeArchive(
   return stored;
 }
 
-/** Faults: BACKUP_BROKEN, and those of the destination. */
+/** @throws BACKUP_BROKEN, and those of the destination. */
 export async function readImageIndex(of: BackupFolder, name: string): Promise<StoredImage[]> {
   const index = decodeCheckedJson<ImageBackupIndex>(await readWholeBackupFile(of, name));
   if (index?.format === 'kontiki-images' && index.version === 1 && index.images !== undefined) return index.images;
-  throw new Fault('BACKUP_BROKEN', `${of.folder}/${name} is damaged, or from a newer release`, 'never');
+  throw new KontikiError('BACKUP_BROKEN', `${of.folder}/${name} is damaged, or from a newer release`, 'never');
 }

@@ -7,7 +7,7 @@
  * if it was interrupted, or if its cluster never had volumes or images. It then uses the newest index up to its time in
  * each folder.
  */
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { backupContentFolder, indexNameOf, newestIndexAt } from './backup-names.ts';
 import { decodeCheckedJson, encodeCheckedJson } from './checked-json.ts';
 import { readOrFindDamage } from './damage.ts';
@@ -85,12 +85,12 @@ export async function writeManifest(backup: BackupLocation, manifest: BackupMani
   await place.put(`${folder}/${name}`, encodeCheckedJson({ ...FORMAT, ...manifest }));
 }
 
-/** Faults: BACKUP_BROKEN, and those of the place. */
+/** @throws BACKUP_BROKEN, and those of the place. */
 export async function readManifestFile(of: BackupFolder, name: string): Promise<BackupManifest> {
   const { format, version, ...manifest } =
     decodeCheckedJson<typeof FORMAT & BackupManifest>(await readWholeBackupFile(of, name)) ?? {};
   if (format === FORMAT.format && version === FORMAT.version) return manifest as BackupManifest;
-  throw new Fault('BACKUP_BROKEN', `${of.folder}/${name} is damaged, or from a newer release`, 'never');
+  throw new KontikiError('BACKUP_BROKEN', `${of.folder}/${name} is damaged, or from a newer release`, 'never');
 }
 
 /** Returns undefined for a damaged manifest, so that its backup is treated like one that has none. */

@@ -1,5 +1,5 @@
 /** The compressed and encrypted files that hold the content of volumes and images at a backup destination. */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { BackupFileStore } from '../places/target.ts';
 
@@ -65,7 +65,7 @@ export async function openBackupContent(store: SealedFolder, name: string, bytes
     return unpacked;
   } catch (error) {
     const message = `${folder}/${name} cannot be read: ${errorMessageOf(error)}; it is damaged, or has another key`;
-    throw new Fault('BACKUP_BROKEN', message, 'never', error);
+    throw new KontikiError('BACKUP_BROKEN', message, 'never', error);
   }
 }
 
@@ -83,7 +83,7 @@ export async function readWholeBackupFile(
   name: string,
 ): Promise<Uint8Array> {
   const { size, read } = await place.open(`${folder}/${name}`);
-  if (size > FILE_BYTES_MAX) throw new Fault('BACKUP_BROKEN', `${folder}/${name} has ${size} bytes`, 'never');
+  if (size > FILE_BYTES_MAX) throw new KontikiError('BACKUP_BROKEN', `${folder}/${name} has ${size} bytes`, 'never');
   if (size <= READ_BYTES) return await read(0, size);
   const bytes = new Uint8Array(size);
   for (let at = 0; at < size; at += READ_BYTES) bytes.set(await read(at, Math.min(READ_BYTES, size - at)), at);

@@ -18,7 +18,7 @@
  * volume while a backup needs an index that they cannot read.
  * Read next: ../write/volume-packer.ts (how they are written), volume-content.ts (how they are read).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { decodeCheckedJson, encodeCheckedJson } from './checked-json.ts';
@@ -144,7 +144,7 @@ export async function writeVolumeBackupIndex(
   return bytes.length;
 }
 
-/** Reads and decrypts an index or a checkpoint. Faults: BACKUP_BROKEN, and those of the destination if there is none. */
+/** Reads and decrypts an index or a checkpoint. @throws BACKUP_BROKEN, and those of the destination if there is none. */
 export async function readVolumeBackupIndex(store: VolumeBackupStore, name: string): Promise<VolumeBackupIndex> {
   const bytes = await readWholeBackupFile(store, name);
   const { digestCount, ...header } = headerIn(bytes, `${store.folder}/${name}`);
@@ -158,7 +158,7 @@ export async function readVolumeBackupIndex(store: VolumeBackupStore, name: stri
   };
 }
 
-/** Faults: as `readVolumeBackupIndex`. */
+/** @throws as `readVolumeBackupIndex`. */
 export async function readVolumeBackupPiece(
   store: VolumeBackupStore,
   [range, piece]: StoredRange,
@@ -167,7 +167,11 @@ export async function readVolumeBackupPiece(
   const holder = holderOfFile(store, name);
   const found = await readVolumeBackupIndex(holder, name);
   if (found.range === range) return found;
-  throw new Fault('BACKUP_BROKEN', `${holder.folder}/${name} is of range ${found.range}, and not ${range}`, 'never');
+  throw new KontikiError(
+    'BACKUP_BROKEN',
+    `${holder.folder}/${name} is of range ${found.range}, and not ${range}`,
+    'never',
+  );
 }
 
 /** Reads only the header of a volume index, which needs no key. */
@@ -184,7 +188,11 @@ export async function readVolumeBackupIndexHeader(of: BackupFolder, name: string
 function headerIn(bytes: Uint8Array, name: string): VolumeBackupIndexHeader {
   const header = decodeCheckedJson<VolumeBackupIndexHeader>(bytes.subarray(0, bytes.indexOf(10)));
   if (header?.format !== 'kontiki-volume')
-    throw new Fault('BACKUP_BROKEN', `${name} is damaged, or is not a volume index`, 'never');
+    throw new KontikiError('BACKUP_BROKEN', `${name} is damaged, or is not a volume index`, 'never');
   if ([1, 2, 3].includes(header.version ?? 0)) return header as VolumeBackupIndexHeader;
-  throw new Fault('BACKUP_BROKEN', `${name} has version ${String(header.version)}; use a newer release`, 'never');
+  throw new KontikiError(
+    'BACKUP_BROKEN',
+    `${name} has version ${String(header.version)}; use a newer release`,
+    'never',
+  );
 }

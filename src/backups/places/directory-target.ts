@@ -1,10 +1,10 @@
 /** A directory as the destination of backups. */
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { freeBuffer } from '#src/base/free-buffer.ts';
 import { mapAhead } from '#src/base/map-ahead.ts';
 import { ownNameTestOf } from './own-names.ts';
-import { type BackupTarget, verifyWrittenBackup, backupAbsentFault, PLACE_CALLS_AT_ONCE } from './target.ts';
+import { type BackupTarget, verifyWrittenBackup, backupAbsentError, PLACE_CALLS_AT_ONCE } from './target.ts';
 
 const PARTIAL = '.partial';
 /** The files in one call of `measure`. It keeps the messages to another process small. */
@@ -32,13 +32,13 @@ export function createDirectoryBackupTarget(disk: BackupFolderDisk, path: string
       return (await disk.list(folder)).filter(ownNameTestOf(folder));
     } catch (error) {
       // It is somebody's file with the name of a folder.
-      if (isFault(error, 'DISK_NOT_FOUND')) return [];
+      if (isKontikiError(error, 'DISK_NOT_FOUND')) return [];
       throw error;
     }
   }
   const sizeOf = (name: string): Promise<number | undefined> =>
     withFile(name, (file) => file.size()).catch((error: unknown) => {
-      if (isFault(error, 'DISK_NOT_FOUND')) return undefined;
+      if (isKontikiError(error, 'DISK_NOT_FOUND')) return undefined;
       throw error;
     });
   const measure = disk.measure ?? ((paths) => Array.fromAsync(mapAhead(paths, PLACE_CALLS_AT_ONCE, sizeOf)));
@@ -73,7 +73,7 @@ export function createDirectoryBackupTarget(disk: BackupFolderDisk, path: string
     list: async () => (await disk.list('')).filter((name) => !name.endsWith(PARTIAL)),
     put: disk.put ?? ((name, bytes) => putBackupFile(disk, { folder: path, name }, bytes)),
     async open(name) {
-      if (!(await disk.exists(name))) throw backupAbsentFault(path, name);
+      if (!(await disk.exists(name))) throw backupAbsentError(path, name);
       return {
         size: await withFile(name, (file) => file.size()),
         read: async (offset, length) => await withFile(name, (file) => file.read(offset, length)),
@@ -119,7 +119,7 @@ export async function putBackupFile(
     await file.sync();
     const written = await file.read(0, bytes.length);
     if (Buffer.compare(written, bytes) !== 0)
-      throw new Fault('BACKUP_BROKEN', `${folder}/${name} differs from what was written`, 'later');
+      throw new KontikiError('BACKUP_BROKEN', `${folder}/${name} differs from what was written`, 'later');
     if (written.length >= FREED_BYTES_MIN) freeBuffer(written);
   } finally {
     await file.close();

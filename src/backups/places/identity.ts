@@ -7,7 +7,7 @@
  * mount point when somebody moves their backups to a new disk.
  * Read next: ../place-history.ts (what the leader expects of each server).
  */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { backupTimeFromName, formatBackupTimestamp } from '../format/backup-names.ts';
@@ -22,7 +22,7 @@ export interface BackupPlaceIdentity {
 }
 
 export interface GuardedBackupTarget extends BackupTarget {
-  /** Faults: BACKUP_PLACE_CHANGED, and those of the place. */
+  /** @throws BACKUP_PLACE_CHANGED, and those of the place. */
   requireSamePlace(): Promise<void>;
 }
 
@@ -44,7 +44,7 @@ export function guardBackupPlace(target: BackupTarget, options: PlaceGuardOption
     const message = `${target.place} on ${options.node} is not the place of the earlier backups: it lacks ${identity.lastBackup}`;
     const remedy =
       "mount its share or disk; if it was emptied or replaced on purpose, run 'kontiki backup now --new-place'";
-    throw new Fault('BACKUP_PLACE_CHANGED', `${message}; ${remedy}`, 'later');
+    throw new KontikiError('BACKUP_PLACE_CHANGED', `${message}; ${remedy}`, 'later');
   }
   async function create<T>(name: string, write: () => Promise<T>): Promise<T> {
     if (!options.checksEachFile) return await write();
@@ -52,7 +52,7 @@ export function guardBackupPlace(target: BackupTarget, options: PlaceGuardOption
     const result = await write();
     // The share may have gone just after the first check. A file that stayed below its mount point could pass for the last backup.
     await requireSamePlace(name).catch(async (error: unknown) => {
-      if (isFault(error, 'BACKUP_PLACE_CHANGED')) await target.remove(name);
+      if (isKontikiError(error, 'BACKUP_PLACE_CHANGED')) await target.remove(name);
       throw error;
     });
     return result;

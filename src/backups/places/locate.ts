@@ -3,7 +3,7 @@
  * counts only if a restore would find it.
  * Read next: ../restore/choose-backup.ts (which of them is restored).
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { readBackupHeader } from '../format/backup.ts';
 import { type BackupFolderDisk, createDirectoryBackupTarget } from './directory-target.ts';
 import { backupAddressOf, type BackupPlace, bucketInHost, placeAsRestoreSeesIt, withFolderPrefix } from './place.ts';
@@ -25,7 +25,7 @@ export function createBackupPlaceOpener(
       const credentials = { accessKeyId: id, secretAccessKey: secret, sessionToken, region: s3.region };
       return createS3BackupTarget({ ...ports, settings: s3, credentials });
     }
-    if (openDirectory === undefined) throw new Fault('BACKUP_NO_PLACE', 'this node has no folders', 'elsewhere');
+    if (openDirectory === undefined) throw new KontikiError('BACKUP_NO_PLACE', 'this node has no folders', 'elsewhere');
     return createDirectoryBackupTarget(openDirectory(place.directory), place.directory);
   };
 }
@@ -36,18 +36,18 @@ const NEARBY_NAMES_MAX = 8;
 
 /**
  * Opens the place that holds the backup `name`, or else the newest backup. A bucket's prefix is tried with and without
- * its final slash: with `prefix: production` a schedule writes `productionkontiki-….backup`. Faults: BACKUP_ABSENT, which
- * says what is there instead, and those of the place.
+ * its final slash: with `prefix: production` a schedule writes `productionkontiki-….backup`.
+ * @throws BACKUP_ABSENT, which says what is there instead, and those of the place.
  */
 export async function locateBackups(open: BackupPlaceOpener, place: BackupPlace, name?: string): Promise<BackupTarget> {
   const targets = spellingsOf(place).map((one) => open(one));
   if (name !== undefined && targets.length === 1) return targets[0]!;
   let newest: { target: BackupTarget; time: string } | undefined;
-  let refusal: Fault | undefined;
+  let refusal: KontikiError | undefined;
   for (const target of targets) {
     // A key may be limited to one spelling. A failure that may pass is rethrown, since it could hide newer backups.
     const names = await target.list().catch((error: unknown) => {
-      if (!isFault(error) || error.retry !== 'never') throw error;
+      if (!isKontikiError(error) || error.retry !== 'never') throw error;
       if (target === targets[0]) refusal = error;
       return [];
     });
@@ -61,10 +61,10 @@ export async function locateBackups(open: BackupPlaceOpener, place: BackupPlace,
   if (newest !== undefined) return newest.target;
   if (refusal !== undefined) throw refusal;
   const message = `there is no backup in ${backupAddressOf(place).from}; ${await describeNearby(open, place)}`;
-  throw new Fault('BACKUP_ABSENT', message, 'never');
+  throw new KontikiError('BACKUP_ABSENT', message, 'never');
 }
 
-/** Checks that a restore with the printed address finds and opens the backup. Faults: BACKUP_NOT_FOUND_AGAIN. */
+/** Checks that a restore with the printed address finds and opens the backup. @throws BACKUP_NOT_FOUND_AGAIN. */
 export async function findBackupAgain(open: BackupPlaceOpener, place: BackupPlace, name: string): Promise<void> {
   try {
     const target = await locateBackups(open, placeAsRestoreSeesIt(place), name);
@@ -72,7 +72,7 @@ export async function findBackupAgain(open: BackupPlaceOpener, place: BackupPlac
     if ((await readBackupHeader(await target.open(name))) === undefined) throw new Error('it is no backup');
   } catch (error) {
     const message = `${name} was written, but a restore from ${backupAddressOf(place).from} would not find it`;
-    throw new Fault('BACKUP_NOT_FOUND_AGAIN', `${message}: ${errorMessageOf(error)}`, 'later', error);
+    throw new KontikiError('BACKUP_NOT_FOUND_AGAIN', `${message}: ${errorMessageOf(error)}`, 'later', error);
   }
 }
 

@@ -3,7 +3,7 @@
  * to and from the `--from` of a restore, so that a restore can name every place that a schedule can. Pure.
  * Read next: locate.ts (how a restore finds the backups there).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 export const DEFAULT_BUCKET_REGION = 'us-east-1';
 
@@ -51,14 +51,14 @@ export function formatBucketUrl({ endpoint, bucket, prefix, virtualHost }: Bucke
 /**
  * Parses the URL of a bucket, or of a backup in it. If the URL has a path, its first part is taken for the bucket. That
  * gives the right object URLs in both styles of address, and s3-client.ts finds out which style listings need.
- * Faults: BACKUP_URL, whose message says what the URL must be.
+ * @throws BACKUP_URL, whose message says what the URL must be.
  */
 export function parseBucketUrl(text: string): Omit<Bucket, 'region'> & { backup?: string } {
-  const wrong = new Fault('BACKUP_URL', 'https://HOST/BUCKET/PREFIX/ or https://BUCKET.HOST/PREFIX/', 'never');
+  const wrong = new KontikiError('BACKUP_URL', 'https://HOST/BUCKET/PREFIX/ or https://BUCKET.HOST/PREFIX/', 'never');
   const url = URL.parse(text);
   const path = url && decodedPathOf(url);
   if (url === null || path === null) throw wrong;
-  if (/[?#]/.test(text)) throw new Fault('BACKUP_URL', `${wrong.message}, without '?' or '#'`, 'never');
+  if (/[?#]/.test(text)) throw new KontikiError('BACKUP_URL', `${wrong.message}, without '?' or '#'`, 'never');
   const backup = (SCHEDULED_NAME.exec(path) ?? /[^/]+\.backup$/.exec(path))?.[0];
   const folder = path.slice(0, path.length - (backup?.length ?? 0));
   const [, bucket, prefix = ''] = /^([a-zA-Z\d][\w.-]+)(?:\/(.*))?$/s.exec(folder) ?? [];

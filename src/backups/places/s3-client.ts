@@ -3,7 +3,7 @@
  * Read next: s3-signature.ts.
  */
 import { backoffMs } from '#src/base/backoff.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -46,7 +46,7 @@ export interface S3Request {
 }
 
 /** An error response of the server. */
-export class S3Refusal extends Fault {
+export class S3Refusal extends KontikiError {
   readonly status: number;
   /** The server's error code, such as NoSuchKey. */
   readonly reason: string;
@@ -80,7 +80,7 @@ export class S3Client {
     this.url = formatBucketUrl(options.settings);
   }
 
-  /** Sends a request about an object. Faults: S3Refusal, and those of `fetch`. */
+  /** Sends a request about an object. @throws S3Refusal, and those of `fetch`. */
   async object(name: string, request: S3Request): Promise<HttpFetchResult> {
     const { bucket, prefix, virtualHost } = this.#options.settings;
     const key = (prefix + name).split('/').map(encodeS3Component).join('/');
@@ -110,7 +110,7 @@ export class S3Client {
       const answer = xmlOf(await this.#send(path, request));
       // A part of a listing must not pass for all of it, since pruning decides by what it lacks.
       if (answer === undefined || !isListing(answer))
-        throw new Fault('BACKUP_S3', `the list of ${this.url}${below} is cut off, or is not S3's XML`, 'later');
+        throw new KontikiError('BACKUP_S3', `the list of ${this.url}${below} is cut off, or is not S3's XML`, 'later');
       const xml = withDecodedNames(answer);
       yield xml;
       from = Object.fromEntries(Object.entries(next).map(([name, field]) => [name, xmlValues(xml, field)[0] ?? '']));
@@ -118,14 +118,14 @@ export class S3Client {
       const [isTruncated = String(Object.values(from).some((value) => value !== ''))] = xmlValues(xml, 'IsTruncated');
       if (isTruncated.trim().toLowerCase() !== 'true') return;
       if (Object.values(from).every((value) => value === ''))
-        throw new Fault(
+        throw new KontikiError(
           'BACKUP_S3',
           `the list of ${this.url} is truncated, and the server names no next page`,
           'later',
         );
     }
     const message = `the list of ${this.url}${below} has more than ${PAGES_MAX} pages`;
-    throw new Fault('BACKUP_S3', `${message}; keep fewer backups, or use another prefix`, 'never');
+    throw new KontikiError('BACKUP_S3', `${message}; keep fewer backups, or use another prefix`, 'never');
   }
 
   async #findRoot(): Promise<BucketRoot> {
@@ -152,7 +152,7 @@ export class S3Client {
       const text = await list(stated);
       if (/^\s*</.test(text) && !/<(ListAllMyBucketsResult|html)\b/i.test(text)) return stated;
       const forms = 'https://HOST/BUCKET/PREFIX/ or https://BUCKET.HOST/PREFIX/';
-      failure = new Fault('BACKUP_S3', `${this.url} names no bucket; it must be ${forms}`, 'never');
+      failure = new KontikiError('BACKUP_S3', `${this.url} names no bucket; it must be ${forms}`, 'never');
     } catch (error) {
       if (!isFinalRefusal(error)) throw error;
       failure = error;
@@ -172,9 +172,9 @@ export class S3Client {
         if (!isError(answer)) return answer;
         throw new S3Refusal(`${request.method} ${shownUrl}`, answer, this.#adviceFor(answer));
       } catch (error) {
-        if (isFault(error, 'HTTP_CERTIFICATE'))
-          throw new Fault(error.code, `${error.message}; name its CA with --authority FILE`, 'never', error);
-        const isFinal = isFault(error) && error.retry === 'never';
+        if (isKontikiError(error, 'HTTP_CERTIFICATE'))
+          throw new KontikiError(error.code, `${error.message}; name its CA with --authority FILE`, 'never', error);
+        const isFinal = isKontikiError(error) && error.retry === 'never';
         if (isFinal) throw error;
         if (attempt >= (this.#hasAnswered ? TRIES : FIRST_CONTACT_TRIES)) {
           this.#hasAnswered = false;

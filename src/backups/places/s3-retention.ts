@@ -2,7 +2,7 @@
  * What a bucket's own retention does to backups: versions keep deleted objects, Object Lock protects objects for a time
  * from their upload, and lifecycle rules delete by age.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { isFinalRefusal, type S3Client, undefinedIfRefused, xmlOf } from './s3-client.ts';
 import { lifecycleRulesFor } from './s3-lifecycle.ts';

@@ -2,7 +2,7 @@
  * A bucket as the destination of backups.
  * Read next: s3-client.ts (requests), s3-retention.ts (versions, locks and lifecycle rules).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { BackupSource } from '../format/backup.ts';
 import { ownNameTestOf } from './own-names.ts';
@@ -10,7 +10,7 @@ import { isFinalRefusal, S3_READ_BYTES, S3Client, type S3ClientOptions, xmlOf } 
 import { type XmlContent, xmlElements, xmlValues } from './s3-xml.ts';
 import { S3Retention } from './s3-retention.ts';
 import {
-  backupAbsentFault,
+  backupAbsentError,
   type BackupTarget,
   type LockRenewals,
   type PlaceFindings,
@@ -76,7 +76,7 @@ class S3BackupTarget implements BackupTarget {
     const head = await get(0, HEAD_BYTES).catch((error: unknown) => {
       if (isFinalRefusal(error) && error.status === RANGE_NOT_SATISFIABLE) return undefined; // The object is empty.
       const isAbsent = isFinalRefusal(error) && error.status === 404 && error.reason !== 'NoSuchBucket';
-      throw isAbsent ? backupAbsentFault(this.place, name) : error;
+      throw isAbsent ? backupAbsentError(this.place, name) : error;
     });
     let held = { from: 0, bytes: head?.body ?? new Uint8Array() };
     const size = Number(/\/(\d+)$/.exec(head?.headers['content-range'] ?? '')?.[1] ?? held.bytes.length);
@@ -176,7 +176,11 @@ class S3BackupTarget implements BackupTarget {
       let size = 0;
       for await (const body of inParts(chunks, PART_BYTES)) {
         if (parts.length === PARTS_MAX)
-          throw new Fault('BACKUP_S3', `the backup has more than ${PARTS_MAX} parts of ${PART_BYTES} bytes`, 'never');
+          throw new KontikiError(
+            'BACKUP_S3',
+            `the backup has more than ${PARTS_MAX} parts of ${PART_BYTES} bytes`,
+            'never',
+          );
         const send = (): Promise<string> => this.#uploadPart(name, { uploadId, number: parts.length + 1, body });
         const part = await send().catch(async (error: unknown) => {
           if (parts.length > 0) throw error;

@@ -1,6 +1,6 @@
 /** The destinations of backups: a directory or a bucket (../write/writer.ts). */
 import { openBackup, type BackupSource } from '../format/backup.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 /** How many small calls to a place overlap. Their time is that of the round trip. */
 export const PLACE_CALLS_AT_ONCE = 16;
@@ -11,7 +11,7 @@ export interface BackupFileStore {
   readonly place: string;
   /** Writes a file atomically. */
   put(name: string, bytes: Uint8Array): Promise<void>;
-  /** Opens a file for reading. Faults: BACKUP_ABSENT. */
+  /** Opens a file for reading. @throws BACKUP_ABSENT. */
   open(name: string): Promise<BackupSource>;
   /** Lists the files and folders in a folder, apart from those of others (own-names.ts); [] if it does not exist. */
   names(folder: string): Promise<string[]>;
@@ -49,8 +49,8 @@ export class LockRenewals {
 
 export interface BackupTarget extends BackupFileStore {
   /**
-   * Writes a backup and reads it back. The name exists only once it is complete. Returns its size in bytes. Faults:
-   * BACKUP_BROKEN if the bytes read differ from those written, and those of the destination.
+   * Writes a backup and reads it back. The name exists only once it is complete. Returns its size in bytes.
+   * @throws BACKUP_BROKEN if the bytes read differ from those written, and those of the destination.
    */
   write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<number>;
   /** Lists all files at the destination, not only backups. */
@@ -82,7 +82,7 @@ export async function removeUnlockedFiles(
   return locked;
 }
 
-/** Reads a whole backup to verify it. Faults: BACKUP_BROKEN. */
+/** Reads a whole backup to verify it. @throws BACKUP_BROKEN. */
 export async function verifyWrittenBackup(source: BackupSource): Promise<void> {
   await openBackup(source);
 }
@@ -91,5 +91,5 @@ export async function verifyWrittenBackup(source: BackupSource): Promise<void> {
 export const backupLocationOf = ({ place }: Pick<BackupFileStore, 'place'>, name: string): string =>
   place.includes('://') ? place + name : `${place.replace(/\/$/, '')}/${name}`;
 
-export const backupAbsentFault = (place: string, name: string): Fault =>
-  new Fault('BACKUP_ABSENT', `there is no ${backupLocationOf({ place }, name)}`, 'never');
+export const backupAbsentError = (place: string, name: string): KontikiError =>
+  new KontikiError('BACKUP_ABSENT', `there is no ${backupLocationOf({ place }, name)}`, 'never');

@@ -2,7 +2,7 @@
  * Deletes the content that no root needs (references.ts). For each volume it first makes a plan, from the headers of all
  * indexes and pieces, and so it also finds out which backups lack a file. Only then does it delete.
  */
-import { assert, errorMessageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/errors.ts';
 import { mapAhead } from '#src/base/map-ahead.ts';
 import { backupContentFolder, indexesAmong } from '../format/backup-names.ts';
 import { rootsOfBackup } from '../format/backup-needs.ts';

@@ -3,7 +3,7 @@
  * another stands in for it, and neither can ask the other. No manifest names the files of a running backup, so each would
  * delete the other's. But a backup's own file is written before any of its content, and its header names the server.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { backupTimeFromName } from '../format/backup-names.ts';
 import { readBackupHeader } from '../format/backup.ts';
@@ -48,7 +48,7 @@ export class OtherWriters {
 
   /**
    * Call it between listing files and deleting them. If it passes, the listing has no file of a backup that `catalog` lacks.
-   * Faults: BACKUP_PLACE_BUSY.
+   * @throws BACKUP_PLACE_BUSY.
    */
   async requireNoNewBackup(target: BackupTarget, catalog: BackupCatalog): Promise<void> {
     const known = new Set(catalog.backups.map(({ name }) => name));
@@ -56,7 +56,7 @@ export class OtherWriters {
       !known.has(name) && backupTimeFromName(this.#clusterId, name) !== undefined;
     const begun = (await target.list()).find(isNew);
     if (begun !== undefined)
-      throw new Fault(
+      throw new KontikiError(
         'BACKUP_PLACE_BUSY',
         `another server has begun ${begun}; a later backup deletes the rest`,
         'later',

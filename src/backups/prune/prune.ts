@@ -2,7 +2,7 @@
  * Removes the backups that the retention no longer keeps, and then what only they needed.
  * Read next: retention.ts (which backups stay), collect.ts (their content).
  */
-import { assert, errorMessageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { type BackupCatalog, BackupCatalogReader, type CatalogedBackup, isCompleteBackup } from '../format/catalog.ts';
 import { type BackupCollection, BackupDamage, collectBackupContent, removeEach } from './collect.ts';
@@ -78,7 +78,7 @@ export class BackupPruner {
     return this.#collected?.place !== place || this.#options.clock.monotonicMs() - this.#collected.atMs >= this.pauseMs;
   }
 
-  /** Faults: those of the place, if it cannot be listed. A failure to delete is in the result. */
+  /** @throws those of the place, if it cannot be listed. A failure to delete is in the result. */
   async prune(target: BackupTarget, rule: RetentionRule): Promise<PrunedBackups> {
     const { askOthers } = this.#options;
     const last = this.#collected?.place === target.place ? this.#collected : undefined;

@@ -1,5 +1,5 @@
 /** Chooses which backup at a destination is restored when the user names none. */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { readBackupHeader, type BackupHeader } from '../format/backup.ts';
@@ -29,7 +29,7 @@ interface Candidate {
  * Several clusters with one key have written to a place. A cluster that was restored as a drill cannot be told from one
  * that has taken over, so the user must choose.
  */
-export class SeveralClustersFault extends Fault {
+export class SeveralClustersError extends KontikiError {
   /** The latest backup of each cluster, newest first. */
   readonly backups: readonly string[];
 
@@ -43,8 +43,9 @@ export class SeveralClustersFault extends Fault {
 /**
  * Returns the latest backup of each candidate cluster, the most likely cluster first. If `keys` are given, the
  * candidates are the backups that these keys decrypt. Without `keys`, they are the requesting cluster's own backups and
- * the backups that its keys decrypt, since a restored cluster has its predecessor's key. Faults: BACKUP_ABSENT,
- * BACKUP_KEY, RESTORE_UNCLEAR (a `SeveralClustersFault` if there are several candidates, and none is its own).
+ * the backups that its keys decrypt, since a restored cluster has its predecessor's key.
+ * @throws BACKUP_ABSENT,
+ * BACKUP_KEY, RESTORE_UNCLEAR (a `SeveralClustersError` if there are several candidates, and none is its own).
  */
 export async function findLatestBackups(
   target: Pick<BackupTarget, 'place' | 'list' | 'open'>,
@@ -52,7 +53,11 @@ export async function findLatestBackups(
 ): Promise<string[]> {
   const names = (await target.list()).filter((name) => parseBackupName(name) !== undefined).toSorted();
   if (names.length === 0)
-    throw new Fault('BACKUP_ABSENT', `there is no backup in ${target.place}; if that is a share, mount it`, 'never');
+    throw new KontikiError(
+      'BACKUP_ABSENT',
+      `there is no backup in ${target.place}; if that is a share, mount it`,
+      'never',
+    );
   const last: Candidate[] = [];
   for (const all of Map.groupBy(names, (name) => parseBackupName(name)?.cluster).values())
     last.push(await lastWritten(target, all));
@@ -69,15 +74,15 @@ export async function findLatestBackups(
     .filter((one) => isOwn(one) || opens(one))
     .toSorted((a, b) => Number(isOwn(b)) - Number(isOwn(a)) || timeOf(b) - timeOf(a));
   const candidates = meant.map(({ name }) => name);
-  if (meant.length > 1 && !meant.some(isOwn)) throw new SeveralClustersFault(target.place, candidates);
+  if (meant.length > 1 && !meant.some(isOwn)) throw new SeveralClustersError(target.place, candidates);
   if (meant.length > 0) return candidates;
   if (keys.length > 0) {
     const message = `the key decrypts none of the newest backups of ${last.length} clusters in ${target.place}`;
-    throw new Fault('BACKUP_KEY', `${message}: name another key, or an older file with --backup`, 'never');
+    throw new KontikiError('BACKUP_KEY', `${message}: name another key, or an older file with --backup`, 'never');
   }
   const message = `${target.place} has backups of ${last.length} clusters, and none of this one`;
   const remedy = `name the key of one with --key, or a file with --backup, such as ${last[0]!.name}`;
-  throw new Fault('RESTORE_UNCLEAR', `${message}: ${remedy}`, 'never');
+  throw new KontikiError('RESTORE_UNCLEAR', `${message}: ${remedy}`, 'never');
 }
 
 /**
@@ -101,7 +106,8 @@ async function lastWritten(target: Pick<BackupTarget, 'open'>, names: readonly s
 
 /**
  * Loads the newest backup that has the namespace, which is an older one if that was deleted. `latest` is the result of
- * `findLatestBackups`. Faults: RESTORE_NO_NAMESPACE, and those of `load`.
+ * `findLatestBackups`.
+ * @throws RESTORE_NO_NAMESPACE, and those of `load`.
  */
 export async function chooseNewestWithNamespace<T>(
   target: Pick<BackupTarget, 'list'>,
@@ -112,7 +118,7 @@ export async function chooseNewestWithNamespace<T>(
   try {
     return { chosen: await load(latest[0]!) };
   } catch (error) {
-    if (!isFault(error, 'RESTORE_NO_NAMESPACE')) throw error;
+    if (!isKontikiError(error, 'RESTORE_NO_NAMESPACE')) throw error;
     lack = error.message;
   }
   const all = (await target.list()).toSorted().toReversed();
@@ -127,12 +133,12 @@ export async function chooseNewestWithNamespace<T>(
       };
     } catch (error) {
       // Retention may have deleted a backup since the listing.
-      if (isFault(error, 'RESTORE_NO_NAMESPACE') || isFault(error, 'BACKUP_ABSENT')) continue;
+      if (isKontikiError(error, 'RESTORE_NO_NAMESPACE') || isKontikiError(error, 'BACKUP_ABSENT')) continue;
       // This one may have the namespace, so older data is not silently restored in its place.
       const why = `the older ${name} cannot be read: ${errorMessageOf(error)}; name another with --backup`;
-      throw new Fault('RESTORE_NO_NAMESPACE', `${lack}; ${why}`, 'never', error);
+      throw new KontikiError('RESTORE_NO_NAMESPACE', `${lack}; ${why}`, 'never', error);
     }
-  throw new Fault(
+  throw new KontikiError(
     'RESTORE_NO_NAMESPACE',
     older.length === 0 ? lack : `${lack}; no older backup has it either`,
     'never',

@@ -3,7 +3,7 @@
  * has failed, and a folder is often a share that all servers mount. But it may also be a folder on each server's own disk,
  * with that server's older backups. So another server stands in only if it has the last backup.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 
 export interface ReaderChoice {
   /** The node that the settings name, or else the one that wrote the last backup. */
@@ -16,7 +16,7 @@ export interface ReaderChoice {
   hasBackup: (node: string, backup: string) => Promise<boolean>;
 }
 
-/** Faults: RESTORE_NO_PLACE. */
+/** @throws RESTORE_NO_PLACE. */
 export async function chooseBackupReader(choice: ReaderChoice): Promise<string> {
   const { preferred, reachable, directory, backup, hasBackup } = choice;
   if (reachable.includes(preferred) || backup === undefined) return preferred;
@@ -26,17 +26,17 @@ export async function chooseBackupReader(choice: ReaderChoice): Promise<string> 
     try {
       if (await hasBackup(node, backup)) return node;
     } catch (error) {
-      if (!isFault(error, 'BACKUP_NO_PLACE')) failures.push(`${node}: ${errorMessageOf(error)}`);
+      if (!isKontikiError(error, 'BACKUP_NO_PLACE')) failures.push(`${node}: ${errorMessageOf(error)}`);
     }
   }
   if (failures.length > 0) {
     const unknown = `it is unknown whether another server has ${backup} in ${directory} (${failures.join('; ')})`;
     const remedy = 'repeat the command when that is repaired, or name a copy with --from';
     // With 'later' the command would ask each other server, and wait for the same folders again.
-    throw new Fault('RESTORE_NO_PLACE', `${preferred} does not answer, and ${unknown}: ${remedy}`, 'never');
+    throw new KontikiError('RESTORE_NO_PLACE', `${preferred} does not answer, and ${unknown}: ${remedy}`, 'never');
   }
   const message = `${preferred} does not answer, and no other server finds ${backup} in ${directory}`;
-  throw new Fault(
+  throw new KontikiError(
     'RESTORE_NO_PLACE',
     `${message}: mount that folder on another server, or name a copy with --from`,
     'never',

@@ -22,7 +22,7 @@ import {
 } from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
 import { FIRST_KEY_RANGE_READ, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { LoadedImage } from '#src/client/loaded-images.ts';
@@ -305,7 +305,7 @@ async function fateOf(
     if (content !== undefined) return { ...about, fate: 'filled', content };
   } catch (error) {
     // One damaged volume must not keep the rest of the cluster from being restored.
-    if (!isFault(error, 'BACKUP_BROKEN')) throw error;
+    if (!isKontikiError(error, 'BACKUP_BROKEN')) throw error;
     return { ...about, fate: 'lost', why: error.message };
   }
   if (claim === undefined || (driver === REPLICATED_VOLUME_DRIVER && record === undefined))

@@ -6,7 +6,7 @@
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { RestoreVolumeDataStep } from './restore-steps.ts';
@@ -63,13 +63,13 @@ const readMap = async (client: Pick<Client, 'get'>): Promise<ConfigMap | undefin
 export const isRestoreRunning = async (client: Pick<Client, 'get'>): Promise<boolean> =>
   (await readMap(client))?.data?.['state'] === 'running';
 
-/** Reads the plan of the cluster restore from its ConfigMap. Faults: RESTORE_UNKNOWN. */
+/** Reads the plan of the cluster restore from its ConfigMap. @throws RESTORE_UNKNOWN. */
 export async function readClusterRestore(client: Client): Promise<ClusterRestoreRecord> {
   const text = (await readMap(client))?.data?.['plan.json'];
   const restore = text === undefined ? undefined : (JSON.parse(text) as ClusterRestoreRecord);
   if (restore?.version === 1) return restore;
   const message = `this cluster has no restore to continue: the ConfigMap ${CLUSTER_SETTINGS_NAMESPACE}/${CLUSTER_RESTORE_CONFIG_MAP} is missing or changed`;
-  throw new Fault('RESTORE_UNKNOWN', `${message}; restore into an empty directory`, 'never');
+  throw new KontikiError('RESTORE_UNKNOWN', `${message}; restore into an empty directory`, 'never');
 }
 
 export async function finishClusterRestore(client: Client): Promise<void> {

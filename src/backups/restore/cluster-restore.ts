@@ -11,7 +11,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { NAMESPACES, NODES, PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { AWAITS_RESTORE_ANNOTATION, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
@@ -140,7 +140,7 @@ async function installImages({
 }: PatientOptions): Promise<Map<LoadedImage, string>> {
   const errors = new Map<LoadedImage, string>();
   const listed = await readLoadedImages(client).catch((error: unknown) => {
-    if (!isFault(error, 'KUBELET_IMAGE')) throw error;
+    if (!isKontikiError(error, 'KUBELET_IMAGE')) throw error;
     return []; // The list is corrupt, which the nodes report as a problem.
   });
   if (listed.length === 0 || images === undefined) return errors;
@@ -186,7 +186,7 @@ async function fillVolumes(options: PatientOptions, partial: string[]): Promise<
       const loss = await untilAnswered(options.patience, work).catch((error: unknown) => {
         // VOLUME_FILLED means that an earlier run was interrupted after the last byte but before it removed the
         // annotation.
-        if (!isFault(error, 'VOLUME_FILLED')) throw error;
+        if (!isKontikiError(error, 'VOLUME_FILLED')) throw error;
       });
       if (typeof loss === 'string') partial.push(`a part of ${claim}: ${loss}`);
       const body = { metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: null } } };

@@ -6,7 +6,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { ClusterRoleBinding, RoleBinding } from '#src/api/objects/access.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { LoadedImage } from '#src/client/loaded-images.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
@@ -54,8 +54,8 @@ const AROUND = [
 ];
 
 /**
- * Reads the entire backup, and keeps what concerns the namespace. Faults: RESTORE_NO_NAMESPACE, whose message lists the
- * backup's namespaces.
+ * Reads the entire backup, and keeps what concerns the namespace.
+ * @throws RESTORE_NO_NAMESPACE, whose message lists the backup's namespaces.
  */
 export async function readNamespaceBackup(
   file: VerifiedBackup,
@@ -80,7 +80,7 @@ export async function* readNamespaceBackups(
       try {
         yield namespaceOf(name);
       } catch (error) {
-        if (!isFault(error, 'RESTORE_NO_NAMESPACE')) throw error;
+        if (!isKontikiError(error, 'RESTORE_NO_NAMESPACE')) throw error;
       }
   }
 }
@@ -136,12 +136,12 @@ function requireNamespace(namespaces: readonly KubeObject[], name: string): Kube
   const namespace = namespaces.find(({ metadata }) => metadata?.name === name);
   if (namespace === undefined) {
     const names = namespaces.map(({ metadata }) => metadata?.name).join(', ');
-    throw new Fault('RESTORE_NO_NAMESPACE', `the backup has no namespace '${name}'; it has ${names}`, 'never');
+    throw new KontikiError('RESTORE_NO_NAMESPACE', `the backup has no namespace '${name}'; it has ${names}`, 'never');
   }
   // Its objects were being deleted too, so a restore would bring back an empty namespace.
   if (namespace.metadata?.deletionTimestamp !== undefined) {
     const message = `the namespace '${name}' was being deleted when this backup was taken`;
-    throw new Fault(
+    throw new KontikiError(
       'RESTORE_NO_NAMESPACE',
       `${message}; choose an earlier one from 'kontiki backup list' with --backup`,
       'never',

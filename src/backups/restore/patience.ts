@@ -1,7 +1,7 @@
 /** How long a restore waits: it repeats a request without an answer, and gives up only work that does not advance. */
 import { isApiError } from '#src/api/api-error.ts';
 import { backoffMs } from '#src/base/backoff.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
@@ -30,7 +30,7 @@ export function createStallTimer(clock: Clock): (progress: number) => number {
 
 export function isUnansweredRequest(error: unknown): boolean {
   if (isApiError(error)) return UNANSWERED_STATUSES.has(error.status);
-  return isFault(error) && error.retry !== 'never' && /^(REPLICA_|CLUSTER_NO_LEADER$)/.test(error.code);
+  return isKontikiError(error) && error.retry !== 'never' && /^(REPLICA_|CLUSTER_NO_LEADER$)/.test(error.code);
 }
 
 /** Repeats `request` for up to five minutes from its first failure, while the cluster gives no answer. */

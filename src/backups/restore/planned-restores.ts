@@ -2,7 +2,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { PODS } from '#src/api/resources.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
@@ -35,7 +35,8 @@ export class PlannedRestores {
 
   /**
    * Makes a plan and keeps it. With `isPolled`, a slow plan goes on after the response, and `progressOf` has its result. So no
-   * request's timeout ends it; each call to the place has its own. Faults: RESTORE_RUNNING, and those of `make`.
+   * request's timeout ends it; each call to the place has its own.
+   * @throws RESTORE_RUNNING, and those of `make`.
    */
   async plan(
     id: string,
@@ -43,7 +44,7 @@ export class PlannedRestores {
     isPolled: boolean,
   ): Promise<PlannedRestoreResponse | PendingPlanResponse> {
     if ([...this.#entries.values()].filter(({ state }) => state === 'planning').length >= PLANS_MAX)
-      throw new Fault('RESTORE_RUNNING', `${PLANS_MAX} restores are being planned; wait for them`, 'never');
+      throw new KontikiError('RESTORE_RUNNING', `${PLANS_MAX} restores are being planned; wait for them`, 'never');
     this.#entries.set(id, { state: 'planning', progress: { steps: [] } });
     for (const [old, { state }] of this.#entries)
       if (this.#entries.size > PLANS_MAX && (state === 'planned' || state === 'over')) this.#entries.delete(old);
@@ -63,14 +64,14 @@ export class PlannedRestores {
     return await Promise.race([planning, pending.promise]).finally(() => timer.cancel());
   }
 
-  /** Faults: RESTORE_UNKNOWN. */
+  /** @throws RESTORE_UNKNOWN. */
   progressOf(id: string): RestoreProgress {
     const entry = this.#entryOf(id);
     if (entry.state !== 'planned') return entry.progress;
     return { steps: [], planned: { id, backup: entry.backup, plan: entry.restore.plan } };
   }
 
-  /** Starts a plan, unless it has been started. Faults: RESTORE_UNKNOWN. */
+  /** Starts a plan, unless it has been started. @throws RESTORE_UNKNOWN. */
   run(id: string): RestoreProgress {
     const entry = this.#entryOf(id);
     if (entry.state !== 'planned') return entry.progress;
@@ -85,7 +86,7 @@ export class PlannedRestores {
   #entryOf(id: string): Entry {
     const entry = this.#entries.get(id);
     if (entry !== undefined) return entry;
-    throw new Fault(
+    throw new KontikiError(
       'RESTORE_UNKNOWN',
       'this plan is no longer known: the node has restarted; repeat the command',
       'never',

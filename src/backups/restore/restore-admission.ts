@@ -15,7 +15,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { isPodBeingDeleted } from '#src/api/pod-state.ts';
 import { NAMESPACES, PERSISTENT_VOLUMES, PODS, type ResourceRef } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { retryOnConflict } from '#src/client/conflicts.ts';
 import {
@@ -52,7 +52,7 @@ export interface RestoreDryRun {
   isClaimCopy: boolean;
 }
 
-/** Returns what admission refuses of these steps. It changes nothing. Faults: those of a cluster that gives no answer. */
+/** Returns what admission refuses of these steps. It changes nothing. @throws those of a cluster that gives no answer. */
 export async function dryRunRestoreSteps(
   steps: readonly RestoreStep[],
   run: RestoreDryRun,
@@ -190,7 +190,7 @@ export async function findUndeletableObjects(
   return titles;
 }
 
-/** Faults: RESTORE_REFUSED, if one of the refusals stops the restore. */
+/** @throws RESTORE_REFUSED, if one of the refusals stops the restore. */
 export function requireAdmittedRestore(refusals: readonly AdmissionRefusal[]): void {
   const stops = refusals.filter(({ stopsRestore }) => stopsRestore);
   if (stops.length === 0) return;
@@ -198,7 +198,7 @@ export function requireAdmittedRestore(refusals: readonly AdmissionRefusal[]): v
   const more = stops.length > NAMED_MAX ? [`and ${stops.length - NAMED_MAX} more`] : [];
   const message = `${[...named, ...more].join('; ')}; until that is corrected, a restore changes nothing`;
   // With 'later' the command would take it for a node that cannot answer, and ask the others.
-  throw new Fault('RESTORE_REFUSED', message, 'never');
+  throw new KontikiError('RESTORE_REFUSED', message, 'never');
 }
 
 /** Returns a note for the plan if no dry run has tried its objects. */

@@ -10,7 +10,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { NAMESPACES, PERSISTENT_VOLUMES, PODS, type ResourceRef } from '#src/api/resources.ts';
 import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -145,8 +145,8 @@ class Executor {
       if (typeof loss === 'string') this.#troubles.push(`a part of ${claim}: ${loss}`);
     } catch (error) {
       // The earlier restore was interrupted after the last byte.
-      if (isResumed && isFault(error, 'VOLUME_FILLED')) return;
-      if (isFault(error) && error.retry !== 'never') this.#keepResumableVolumes();
+      if (isResumed && isKontikiError(error, 'VOLUME_FILLED')) return;
+      if (isKontikiError(error) && error.retry !== 'never') this.#keepResumableVolumes();
       throw error;
     }
   }
@@ -263,7 +263,7 @@ class Executor {
   async #save(step: Extract<RestoreStep, { type: 'save' }>): Promise<void> {
     const { client, save, say } = this.#of;
     await save(step, client).catch((error: unknown) => {
-      if (isFault(error, 'RESTORE_REFUSED')) this.#keepResumableVolumes();
+      if (isKontikiError(error, 'RESTORE_REFUSED')) this.#keepResumableVolumes();
       throw error;
     });
     say(`${FIXED_TEXTS.restoreStateSaved} the current state as number ${step.number}`);
@@ -470,7 +470,8 @@ class Executor {
   }
 }
 
-const changed = (what: string): Fault => new Fault('RESTORE_CHANGED', `${what} after the plan was made`, 'later');
+const changed = (what: string): KontikiError =>
+  new KontikiError('RESTORE_CHANGED', `${what} after the plan was made`, 'later');
 
 function owned(object: KubeObject, owners: OwnerReference[]): KubeObject {
   const { ownerReferences: _before, ...metadata } = object.metadata ?? {};

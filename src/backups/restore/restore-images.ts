@@ -1,5 +1,5 @@
 /** Adds loaded images to the restore of a namespace. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Client } from '#src/client/client.ts';
 import { findLoadedImageForPod, type LoadedImage, readLoadedImages } from '#src/client/loaded-images.ts';
 import type { BackupImageReader } from '../image-backups.ts';

@@ -8,7 +8,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { formatMicroTime } from '#src/api/object.ts';
 import type { Lease } from '#src/api/objects/namespace.ts';
 import { LEASES } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
@@ -55,7 +55,8 @@ export const readRestoreLeaseVersion = async (client: Client, namespace: string)
 
 /**
  * Runs `work` while holding the namespace's restore Lease. `work` must write with the client that it is given, and call
- * `beginChanges` before it changes the namespace. Faults: RESTORE_RUNNING, RESTORE_REPLACED.
+ * `beginChanges` before it changes the namespace.
+ * @throws RESTORE_RUNNING, RESTORE_REPLACED.
  */
 export async function withRestoreLease<T>(
   request: Request,
@@ -69,7 +70,7 @@ export async function withRestoreLease<T>(
     await client.patch(LEASES, name, { type: 'merge', body }, HERE).catch((error: unknown) => {
       if (!isLost(error)) throw error;
       const message = `this restore of ${namespace} has lost its Lease ${CLUSTER_SETTINGS_NAMESPACE}/${name}, and another may be running`;
-      throw new Fault('RESTORE_REPLACED', message, 'later');
+      throw new KontikiError('RESTORE_REPLACED', message, 'later');
     });
   }
   // Ignore renewal errors here; the next write reports a lasting failure.
@@ -98,7 +99,7 @@ export async function withRestoreLease<T>(
 /**
  * Yields the chunks of a backup whose objects are from a moment at which no restore was changing a namespace. In between, a
  * namespace lacks claims and its workloads are stopped. `open` must fix that moment before it yields its first chunk.
- * Faults: RESTORE_RUNNING.
+ * @throws RESTORE_RUNNING.
  */
 export async function* betweenRestores<T>(
   { client, clock }: Pick<Request, 'client' | 'clock'>,
@@ -123,7 +124,7 @@ export async function* betweenRestores<T>(
     if (changing === undefined) return;
     if (clock.monotonicMs() < untilMs) continue;
     const namespace = changing.metadata.name?.slice(nameOf('').length);
-    throw new Fault(
+    throw new KontikiError(
       'RESTORE_RUNNING',
       `a restore has been changing ${namespace} for ${BACKUP_WAIT_MS / 60_000} minutes`,
       'later',
@@ -142,8 +143,8 @@ async function acquire(request: Request): Promise<Lease> {
 }
 
 /**
- * Deletes the restore Lease if its holder is dead or is only waiting for Pods. Faults: RESTORE_RUNNING as soon as a
- * holder renews the Lease.
+ * Deletes the restore Lease if its holder is dead or is only waiting for Pods.
+ * @throws RESTORE_RUNNING as soon as a holder renews the Lease.
  */
 async function awaitFree({ client, clock, namespace, isForget, say }: Request): Promise<void> {
   const name = nameOf(namespace);
@@ -171,8 +172,8 @@ async function awaitFree({ client, clock, namespace, isForget, say }: Request): 
   }
 }
 
-const running = (namespace: string): Fault =>
-  new Fault(
+const running = (namespace: string): KontikiError =>
+  new KontikiError(
     'RESTORE_RUNNING',
     `another restore, --undo or --forget of ${namespace} is running; wait for it to finish`,
     'later',

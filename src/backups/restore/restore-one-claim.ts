@@ -1,5 +1,5 @@
 /** Plans the restore of one claim under a new name, beside the live one. It changes no other object. Pure. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isVolumeClaimItem, type RestorableObject } from './namespace.ts';
 import { planClaimRestore } from './restore-claims.ts';
 import { desiredRestoreItems, type RestorePlanInput } from './restore-plan.ts';
@@ -12,10 +12,10 @@ export interface ClaimCopy {
   as: string;
 }
 
-/** Faults: RESTORE_CLAIM. */
+/** @throws RESTORE_CLAIM. */
 export function planClaimCopySteps(facts: RestorePlanInput, { name, as }: ClaimCopy): RestoreStep[] {
   const { backup, to, live } = facts;
-  const refuse = (why: string): Fault => new Fault('RESTORE_CLAIM', why, 'never');
+  const refuse = (why: string): KontikiError => new KontikiError('RESTORE_CLAIM', why, 'never');
   if (live === undefined) throw refuse(`the namespace ${to} does not exist: create it, or restore all of it`);
   if (live.some((one) => isVolumeClaimItem(one) && one.object.metadata?.name === as))
     throw refuse(`the claim ${to}/${as} exists; give --as a name that no claim has`);

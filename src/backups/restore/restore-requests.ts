@@ -1,5 +1,5 @@
 /** The requests and responses of the restore API (restores.ts). */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { BackupPlace } from '../places/place.ts';
 import type { ClaimCopy } from './restore-one-claim.ts';
 import type { RestorePlan } from './restore.ts';
@@ -67,22 +67,22 @@ export interface BackupListResponse {
 export function planIdIn(given: unknown, field: string): string {
   const id = (given as Record<string, unknown> | null)?.[field];
   if (typeof id === 'string') return id;
-  throw new Fault('CLUSTER_REQUEST', `${field}: the id of a plan is needed`, 'never');
+  throw new KontikiError('CLUSTER_REQUEST', `${field}: the id of a plan is needed`, 'never');
 }
 
-/** Validates a restore request. Faults: CLUSTER_REQUEST, which names the invalid field. */
+/** Validates a restore request. @throws CLUSTER_REQUEST, which names the invalid field. */
 export function checkRestoreRequest(given: unknown): RestoreRequest {
   const request = (given ?? {}) as RestoreRequest;
   for (const field of ['namespace', 'to'] as const) {
     const value = request[field] ?? (field === 'to' ? request.namespace : undefined);
     if (typeof value !== 'string' || !NAME.test(value))
-      throw new Fault(
+      throw new KontikiError(
         'CLUSTER_REQUEST',
         `${field} is ${JSON.stringify(value)}; it must be the name of a namespace`,
         'never',
       );
     if (value === 'kube-system')
-      throw new Fault(
+      throw new KontikiError(
         'CLUSTER_REQUEST',
         "kube-system cannot be restored alone: 'kontiki restore --cluster' restores the whole cluster",
         'never',
@@ -92,27 +92,31 @@ export function checkRestoreRequest(given: unknown): RestoreRequest {
   for (const field of claim === undefined ? [] : (['name', 'as'] as const)) {
     const value: unknown = claim?.[field];
     if (typeof value !== 'string' || !CLAIM_NAME.test(value))
-      throw new Fault(
+      throw new KontikiError(
         'CLUSTER_REQUEST',
         `claim.${field} is ${JSON.stringify(value)}; a claim's name has only lower-case letters, digits, '-' and '.', such as 'data-old'`,
         'never',
       );
   }
   if (claim !== undefined && (undo ?? forget) !== undefined)
-    throw new Fault('CLUSTER_REQUEST', 'claim cannot be combined with undo or forget', 'never');
+    throw new KontikiError('CLUSTER_REQUEST', 'claim cannot be combined with undo or forget', 'never');
   if (undo !== undefined && undo !== true && !Number.isSafeInteger(undo))
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_REQUEST',
       `undo is ${JSON.stringify(undo)}; it must be true or the number of a saved state`,
       'never',
     );
   if (forget !== undefined && (forget !== true || undo !== undefined))
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_REQUEST',
       `forget is ${JSON.stringify(forget)}; it must be true, and without undo`,
       'never',
     );
   if (backup !== undefined && (typeof backup !== 'string' || backup === '' || /(^|\/)\.\.(\/|$)/.test(backup)))
-    throw new Fault('CLUSTER_REQUEST', `backup is ${JSON.stringify(backup)}; it must be the name of a file`, 'never');
+    throw new KontikiError(
+      'CLUSTER_REQUEST',
+      `backup is ${JSON.stringify(backup)}; it must be the name of a file`,
+      'never',
+    );
   return request;
 }

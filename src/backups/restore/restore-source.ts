@@ -2,7 +2,7 @@
 import { volumeIdentityOf } from '#src/api/local-path.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
@@ -52,7 +52,7 @@ export async function chooseNamespaceSource(
   const load = (name: string): Promise<NamespaceSource> => loadNamespace(context, name, wanted);
   const loadOther = (name: string): Promise<NamespaceSource | undefined> =>
     load(name).catch((error: unknown) => {
-      if (isFault(error, 'RESTORE_NO_NAMESPACE')) return undefined;
+      if (isKontikiError(error, 'RESTORE_NO_NAMESPACE')) return undefined;
       throw error;
     });
   if (wanted.name !== undefined) return { chosen: await load(wanted.name) };
@@ -67,7 +67,7 @@ export async function chooseNamespaceSource(
   return { chosen, ...(note !== '' && { note }) };
 }
 
-/** Returns where a backup's volumes and images are, and the key that opens them. Faults: BACKUP_KEY. */
+/** Returns where a backup's volumes and images are, and the key that opens them. @throws BACKUP_KEY. */
 export function describeStoredBackup(
   { target, keys, own }: RestoreSourceContext,
   name: string,
@@ -82,7 +82,7 @@ export function describeStoredBackup(
         ? `${own === undefined ? 'it is encrypted' : 'this one does not have its key'}: name the file with --key`
         : 'the file that --key names has another key';
     const message = `the backup is from the cluster ${clusterId}, and ${why}`;
-    throw new Fault(
+    throw new KontikiError(
       'BACKUP_KEY',
       `${message}; the right one is from 'kontiki backup schedule --key' or 'kontiki secrets key' in that cluster`,
       'never',

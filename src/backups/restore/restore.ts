@@ -12,7 +12,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume, StorageClass } from '#src/api/objects/storage.ts';
 import { NAMESPACES, NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { retryOnConflict } from '#src/client/conflicts.ts';
@@ -125,7 +125,8 @@ export interface PreparedRestore {
   /**
    * Runs the restore and returns the failures; [] if there were none. `say` is called with a progress message for each
    * step. `wait` runs after the last step of a restore or undo, for example to wait for the Pods. Until it returns,
-   * `kontiki restore --forget` is blocked. Faults: RESTORE_CHANGED, RESTORE_STUCK, RESTORE_RUNNING, RESTORE_REPLACED.
+   * `kontiki restore --forget` is blocked.
+   * @throws RESTORE_CHANGED, RESTORE_STUCK, RESTORE_RUNNING, RESTORE_REPLACED.
    */
   run(say: (step: string) => void, wait?: () => Promise<void>): Promise<string[]>;
 }
@@ -141,8 +142,8 @@ const NO_CONTENTS: BackupVolumeReader = {
 };
 
 /**
- * Plans a restore. It reads the cluster and changes nothing. Faults: RESTORE_ENDING, RESTORE_SAVED, RESTORE_REFUSED,
- * and errors of the cluster's API.
+ * Plans a restore. It reads the cluster and changes nothing.
+ * @throws RESTORE_ENDING, RESTORE_SAVED, RESTORE_REFUSED, and errors of the cluster's API.
  */
 export async function planRestore(options: RestoreOptions): Promise<PreparedRestore> {
   return await planReturn(options);
@@ -150,7 +151,7 @@ export async function planRestore(options: RestoreOptions): Promise<PreparedRest
 
 /**
  * Plans the undo of a restore. `number` selects a saved state; the default is the state before the last restore.
- * Faults: RESTORE_NOT_SAVED, and those of `planRestore`.
+ * @throws RESTORE_NOT_SAVED, and those of `planRestore`.
  */
 export async function planRestoreUndo(options: Local & { number?: number | undefined }): Promise<PreparedRestore> {
   const { client, to, number } = options;
@@ -165,7 +166,7 @@ export async function planRestoreUndo(options: Local & { number?: number | undef
     const lack =
       number === undefined ? `no restore in place of ${to} is left to undo` : `${to} has no saved state ${number}`;
     const choice = known === '' ? '' : `; --saved NUMBER returns to one of ${known}`;
-    throw new Fault('RESTORE_NOT_SAVED', lack + choice, 'never');
+    throw new KontikiError('RESTORE_NOT_SAVED', lack + choice, 'never');
   }
   const backup = await readPreRestoreState(client, to, state);
   const notes = backup.unserved.map((title) => `${title} is not restored: the cluster no longer has its kind`);
@@ -203,7 +204,7 @@ export async function planPreRestoreStateDeletion(options: Local): Promise<Prepa
         // Compare the saved states' times rather than their numbers, because after another `--forget` the numbers start
         // again at 1.
         if (!deepEqual(now.times, times))
-          throw new Fault(
+          throw new KontikiError(
             'RESTORE_CHANGED',
             'the saved states changed after the plan was shown; nothing was deleted',
             'later',
@@ -239,7 +240,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
     // reached the limit.
     if (undo === undefined && facts.savedCount >= PRE_RESTORE_STATES_MAX && steps.some(({ type }) => type === 'save')) {
       const message = `${to} has ${facts.savedCount} saved states, which is the limit`;
-      throw new Fault('RESTORE_SAVED', `${message}: 'kontiki restore ${to} --forget' deletes them`, 'never');
+      throw new KontikiError('RESTORE_SAVED', `${message}: 'kontiki restore ${to} --forget' deletes them`, 'never');
     }
     return [...notes, ...steps];
   }
@@ -252,7 +253,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
     const namespace = await holder.get<Namespace>(NAMESPACES, to);
     const live = await objectsIn(holder, to);
     if (!deepEqual(claimBindingsOf(live), claims))
-      throw new Fault(
+      throw new KontikiError(
         'RESTORE_CHANGED',
         `the claims of ${to} changed after the plan was made; nothing was changed`,
         'later',
@@ -308,7 +309,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
   };
 }
 
-/** Tries the steps and what they set off. Returns notes on what it can do without, or cannot try. Faults: RESTORE_REFUSED. */
+/** Tries the steps and what they set off. Returns notes on what it can do without, or cannot try. @throws RESTORE_REFUSED. */
 async function admit(steps: readonly RestoreStep[], options: RestoreOptions, undo?: Undo): Promise<string[]> {
   const { client, controllerClient = client, wholeCopies, to: namespace } = options;
   const isUndo = undo !== undefined;
@@ -331,7 +332,8 @@ async function admit(steps: readonly RestoreStep[], options: RestoreOptions, und
 
 /**
  * Checks that the steps are still those that the user confirmed. Only the values of fields that are overwritten anyway
- * may have changed. Faults: RESTORE_CHANGED.
+ * may have changed.
+ * @throws RESTORE_CHANGED.
  */
 function unchanged(shown: readonly RestoreStep[], now: RestoreStep[]): RestoreStep[] {
   const gist = (steps: readonly RestoreStep[]): object => {
@@ -339,7 +341,11 @@ function unchanged(shown: readonly RestoreStep[], now: RestoreStep[]): RestoreSt
     return { ...rest, changes: changes.map(({ fields: _values, ...change }) => change) };
   };
   if (deepEqual(gist(shown), gist(now))) return now;
-  throw new Fault('RESTORE_CHANGED', 'the namespace changed after the plan was shown; nothing was changed', 'later');
+  throw new KontikiError(
+    'RESTORE_CHANGED',
+    'the namespace changed after the plan was shown; nothing was changed',
+    'later',
+  );
 }
 
 async function observe(
@@ -349,9 +355,13 @@ async function observe(
   const { client, backup, to, keepsNew = false, keepsVolumes = false, isQuiet = false } = options;
   const existing = await found(client.get<Namespace>(NAMESPACES, to));
   if (existing?.metadata.deletionTimestamp !== undefined)
-    throw new Fault('RESTORE_ENDING', `the namespace ${to} is being deleted; try again when it is gone`, 'later');
+    throw new KontikiError(
+      'RESTORE_ENDING',
+      `the namespace ${to} is being deleted; try again when it is gone`,
+      'later',
+    );
   if (existing !== undefined && isQuiet)
-    throw new Fault('RESTORE_ENDING', `a rehearsal needs a new namespace, and ${to} exists`, 'later');
+    throw new KontikiError('RESTORE_ENDING', `a rehearsal needs a new namespace, and ${to} exists`, 'later');
   const live = existing && (await objectsIn(client, to));
   const { items: wanted } = desiredRestoreItems({ backup, to, isQuiet });
   const missing: ObjectWithKind[] = [];

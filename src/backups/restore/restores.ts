@@ -9,7 +9,7 @@
  *   POST restores/look  {id}: its progress, or a plan that was pending
  *   POST restores/cluster  {place}: continues the restore of the whole cluster (cluster-restore.ts); {}: its progress
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
@@ -129,11 +129,11 @@ export class RestoreService {
     await this.#ownSettings(SCHEDULE_FIRST);
     if (await isRestoreRunning(client)) {
       const message = 'no backup is written until the restore of the cluster has finished';
-      throw new Fault('RESTORE_RUNNING', `${message}. ${CLUSTER_RESTORE_RETRY_ADVICE}`, 'never');
+      throw new KontikiError('RESTORE_RUNNING', `${message}. ${CLUSTER_RESTORE_RETRY_ADVICE}`, 'never');
     }
     const { leader } = membership.status();
     if (leader === undefined)
-      throw new Fault('CLUSTER_NO_LEADER', 'there is no leader at the moment; try again', 'later');
+      throw new KontikiError('CLUSTER_NO_LEADER', 'there is no leader at the moment; try again', 'later');
     // A leader of an earlier release responds with null.
     return ((await wire.request(leader, BACKUP_NOW_RPC, request, { timeoutMs: NOW_MS })) as object | null) ?? {};
   }
@@ -147,7 +147,7 @@ export class RestoreService {
     const node = given ?? (await this.#readerOf(settings)) ?? nodeNameOfMember(wire.self);
     const member = typeof node === 'string' ? findCurrentMember(membership.status(), node) : undefined;
     if (member === undefined)
-      throw new Fault(
+      throw new KontikiError(
         'CLUSTER_REQUEST',
         `node is ${JSON.stringify(node)}; it must be a server of this cluster`,
         'never',
@@ -223,7 +223,7 @@ export class RestoreService {
     });
   }
 
-  /** Runs `work` while no schedule prunes the backup. Faults: BACKUP_ABSENT, if one has already. */
+  /** Runs `work` while no schedule prunes the backup. @throws BACKUP_ABSENT, if one has already. */
   async #holding<T>(
     { name, stored, say }: { name: string; stored: BackupAtPlace; say: (line: string) => void },
     work: () => Promise<T>,
@@ -294,7 +294,7 @@ export class RestoreService {
   async #ownSettings(remedy: string): Promise<BackupSettings> {
     const section = await readClusterSettingsSection(this.#options.client, 'backups');
     if (section !== undefined) return checkBackupSettings(this.#options.parse(section.text) ?? {});
-    throw new Fault('RESTORE_NO_PLACE', `this cluster has no backup schedule: ${remedy}`, 'never');
+    throw new KontikiError('RESTORE_NO_PLACE', `this cluster has no backup schedule: ${remedy}`, 'never');
   }
 
   async #ownTarget(remedy: string): Promise<BackupTarget> {
@@ -308,7 +308,7 @@ export class RestoreService {
       return await this.#ask(node, question);
     } catch (error) {
       if (!('look' in question || 'run' in question) || this.#silentMs(node ?? '') < SILENT_MS) throw error;
-      throw new Fault(
+      throw new KontikiError(
         'RESTORE_UNKNOWN',
         `${node}, which has this restore, does not answer; repeat the command`,
         'never',
@@ -402,11 +402,11 @@ export class RestoreService {
   }
 }
 
-/** Faults: CLUSTER_REQUEST, which names the invalid field. */
+/** @throws CLUSTER_REQUEST, which names the invalid field. */
 function requirePlace(given: unknown): BackupPlace {
   try {
     return checkBackupPlace(given);
   } catch (error) {
-    throw new Fault('CLUSTER_REQUEST', errorMessageOf(error), 'never', error);
+    throw new KontikiError('CLUSTER_REQUEST', errorMessageOf(error), 'never', error);
   }
 }

@@ -13,7 +13,7 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
@@ -63,7 +63,7 @@ function secretOf(namespace: string, numbers: number[], bytes: Uint8Array): Secr
   return { apiVersion: 'v1', kind: 'Secret', metadata, data: { json: bytes.toBase64() } };
 }
 
-/** Lists a namespace's saved states, oldest first. Faults: RESTORE_SAVED for a state of a later release. */
+/** Lists a namespace's saved states, oldest first. @throws RESTORE_SAVED for a state of a later release. */
 export async function listPreRestoreStates(client: Client, namespace: string): Promise<PreRestoreState[]> {
   const labelSelector = `${NAMESPACE_LABEL}=${namespace},!${PART_LABEL}`;
   const { items } = await client.list<Secret>(SECRETS, { ...HERE, labelSelector });
@@ -71,7 +71,7 @@ export async function listPreRestoreStates(client: Client, namespace: string): P
     const state = JSON.parse(new TextDecoder().decode(bytesIn(secret))) as PreRestoreState;
     if (state.version === 1) return state;
     const message = `the Secret ${CLUSTER_SETTINGS_NAMESPACE}/${secret.metadata.name} has version ${String(state.version)}`;
-    throw new Fault('RESTORE_SAVED', `${message}; use a newer release`, 'never');
+    throw new KontikiError('RESTORE_SAVED', `${message}; use a newer release`, 'never');
   });
   return states.toSorted((a, b) => a.number - b.number);
 }
@@ -91,8 +91,8 @@ export function lastUndoablePreRestoreState(
 }
 
 /**
- * Saves the state of a namespace. Faults: RESTORE_SAVED if it is too large, or if another restore has just used this
- * number.
+ * Saves the state of a namespace.
+ * @throws RESTORE_SAVED if it is too large, or if another restore has just used this number.
  */
 export async function writePreRestoreState(
   client: Client,
@@ -114,9 +114,13 @@ export async function writePreRestoreState(
   const parts = Math.ceil(bytes.length / PART_BYTES);
   if (parts > PARTS_MAX) {
     const message = `the objects of ${namespace} have ${bytes.length} bytes, and at most ${PARTS_MAX * PART_BYTES} can be saved`;
-    throw new Fault('RESTORE_SAVED', `${message}: restore beside it with --as, or delete the namespace first`, 'never');
+    throw new KontikiError(
+      'RESTORE_SAVED',
+      `${message}: restore beside it with --as, or delete the namespace first`,
+      'never',
+    );
   }
-  const taken = new Fault(
+  const taken = new KontikiError(
     'RESTORE_SAVED',
     `another restore of ${namespace} has just begun; wait for it to finish`,
     'later',
@@ -148,7 +152,7 @@ export async function markPreRestoreStateFinished(client: Client, namespace: str
 
 /**
  * Reads a saved state in the form of a backup. `unserved` lists the objects whose kind the cluster no longer has.
- * Faults: RESTORE_SAVED.
+ * @throws RESTORE_SAVED.
  */
 export async function readPreRestoreState(
   client: Client,
@@ -160,7 +164,11 @@ export async function readPreRestoreState(
     const secret = await found(client.get<Secret>(SECRETS, nameOf(name, number, part), HERE));
     if (secret === undefined) {
       const message = `the saved state ${number} lacks its Secret ${CLUSTER_SETTINGS_NAMESPACE}/${nameOf(name, number, part)}`;
-      throw new Fault('RESTORE_SAVED', `${message}; 'kontiki restore ${name} --forget' removes the rest`, 'never');
+      throw new KontikiError(
+        'RESTORE_SAVED',
+        `${message}; 'kontiki restore ${name} --forget' removes the rest`,
+        'never',
+      );
     }
     chunks.push(bytesIn(secret));
   }

@@ -13,7 +13,7 @@ import { isPodTerminal } from '#src/api/pod-state.ts';
 import { NODES, PERSISTENT_VOLUMES, PODS } from '#src/api/resources.ts';
 import { hasOnlyClaimsAndOwnVolumes, isSharedAmongNodes, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { OUT_OF_SERVICE_TAINT } from '#src/api/well-known.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Client } from '#src/client/client.ts';
 import type { RestoreStep } from './restore-steps.ts';
@@ -25,7 +25,7 @@ const isSilent = ({ status }: Node): boolean => findCondition(status?.conditions
 const isDeclaredOff = ({ metadata, spec }: Node): boolean =>
   metadata.deletionTimestamp !== undefined || (spec?.taints ?? []).some(({ key }) => key === OUT_OF_SERVICE_TAINT);
 
-/** Faults: RESTORE_REFUSED, if a step would wait for a silent machine, or replace a claim's volume by one that is on it. */
+/** @throws RESTORE_REFUSED, if a step would wait for a silent machine, or replace a claim's volume by one that is on it. */
 export async function requireAnsweringMachines(
   steps: readonly RestoreStep[],
   { client, namespace, wholeCopies }: { client: Client; namespace: string; wholeCopies: WholeCopiesLookup | undefined },
@@ -61,7 +61,11 @@ export async function requireAnsweringMachines(
     obstacles.push(`${FIXED_TEXTS.restoreNoCopy} of ${volume}, the former volume of ${claim}: ${remedy}`);
   }
   if (obstacles.length > 0)
-    throw new Fault('RESTORE_REFUSED', `${obstacles.join('; ')}; until then, a restore changes nothing`, 'never');
+    throw new KontikiError(
+      'RESTORE_REFUSED',
+      `${obstacles.join('; ')}; until then, a restore changes nothing`,
+      'never',
+    );
 }
 
 /** Returns true if the step cannot end while the Pod exists. */

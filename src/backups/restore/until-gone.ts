@@ -2,7 +2,7 @@
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { NODES, PODS } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
 import { createStallTimer, type Patience } from './patience.ts';
@@ -14,7 +14,7 @@ const POLL_MS = 500;
 const STALLED_MS_MAX = 300_000;
 const NAMED_MAX = 5;
 
-/** `look` returns what is left. A machine that falls silent meanwhile is named at once. Faults: RESTORE_STUCK. */
+/** `look` returns what is left. A machine that falls silent meanwhile is named at once. @throws RESTORE_STUCK. */
 export async function waitUntilGone(
   { client, clock, namespace, say }: Patience & { client: Client; namespace: string },
   { step, failure }: { step: RestoreStep; failure: string },
@@ -34,7 +34,7 @@ export async function waitUntilGone(
     const limitMs = STALLED_MS_MAX + graceMs;
     if (stalledMs(-Math.max(left.length, pods.length)) > limitMs) {
       const message = `${failure} after ${limitMs / 1000} s: ${left.slice(0, NAMED_MAX).join(', ')}`;
-      throw new Fault('RESTORE_STUCK', [message, ...machines].join('; '), 'later');
+      throw new KontikiError('RESTORE_STUCK', [message, ...machines].join('; '), 'later');
     }
     await pause(clock, POLL_MS);
   }

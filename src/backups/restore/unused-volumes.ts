@@ -21,7 +21,7 @@ export const RESTORE_VOLUMES_LEFT: ProblemKind = {
   afterMs: 10 * 60_000,
 };
 
-/** Returns a check to call regularly. It sends no request while no volume is being filled. Faults: those of the API. */
+/** Returns a check to call regularly. It sends no request while no volume is being filled. @throws those of the API. */
 export function createUnusedVolumeCheck(
   client: Client,
   problems: Problems,

@@ -1,5 +1,5 @@
 /** Reads the volumes of a backup for a restore: what the backup has of each, and the content itself. */
-import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { FilledRegions, VolumeContentClient } from '#src/volumes/records/volume-content.ts';
@@ -103,14 +103,14 @@ export interface VolumeFillContext {
   onRead: VolumeContentReading['onRead'];
 }
 
-/** Creates the volume `to` from a backup. Returns what is missing in it. Faults: BACKUP_ABSENT, BACKUP_BROKEN. */
+/** Creates the volume `to` from a backup. Returns what is missing in it. @throws BACKUP_ABSENT, BACKUP_BROKEN. */
 export async function fillVolumeFromBackup(
   { source, isOwn, crypto, compression, peers, fillReplicated, countFilledRegions, onRead }: VolumeFillContext,
   id: string,
   { node, ...to }: RestoreVolumeDataStep['to'],
 ): Promise<string | undefined> {
   const found = await locateIndex(source, id);
-  if (found === undefined) throw new Fault('BACKUP_ABSENT', `the backup has no volume ${id}`, 'never');
+  if (found === undefined) throw new KontikiError('BACKUP_ABSENT', `the backup has no volume ${id}`, 'never');
   const { place, folder, name } = found;
   const { keyId } = await readVolumeBackupIndexHeader(found, name);
   const store = {
@@ -130,8 +130,8 @@ export async function fillVolumeFromBackup(
   const index = reading.value;
   // An archive with a gap cannot be unpacked.
   const allowsLoss = source.isPartial === true && node === undefined;
-  const refuse = (why: string, cause?: unknown): Fault =>
-    new Fault('BACKUP_BROKEN', node === undefined ? `${why}; ${PARTIAL_ADVICE}` : why, 'never', cause);
+  const refuse = (why: string, cause?: unknown): KontikiError =>
+    new KontikiError('BACKUP_BROKEN', node === undefined ? `${why}; ${PARTIAL_ADVICE}` : why, 'never', cause);
   if (index.lost !== undefined && !allowsLoss) throw refuse(`${index.lost.length} blocks of ${id} are lost`);
   const onUnreadable: NonNullable<VolumeContentReading['onUnreadable']> = async (file, { state, error }) => {
     await mark(file, state);

@@ -1,6 +1,6 @@
 /** Stores the volumes and images of one backup, and its manifest. A retry adds what the manifest says is missing. */
 import { deepEqual } from '#src/api/object.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { LoadedImage } from '#src/client/loaded-images.ts';
 import { backupContentFolder } from '../format/backup-names.ts';
 import type { BackupAtPlace, ImageBackups } from '../image-backups.ts';
@@ -110,7 +110,7 @@ export class BackupContent {
     }
   }
 
-  /** What is missing is in the result. Faults: BACKUP_PLACE_BUSY, and those of the place if the manifest cannot be written. */
+  /** What is missing is in the result. @throws BACKUP_PLACE_BUSY, and those of the place if the manifest cannot be written. */
   async store(
     backup: BackupAtTarget,
     { mayBePruned, earlierNames, ...options }: StoreOptions,

@@ -24,7 +24,8 @@ export function checkpointsAmong(names: readonly string[], cut: string): string[
 
 /**
  * Returns the checkpoint from which a snapshot's upload can resume. If it lacks a file, it is set back to the range of that
- * file. `names` is the listing of the volume's folder. Faults: those of the place.
+ * file. `names` is the listing of the volume's folder.
+ * @throws those of the place.
  */
 export async function findCheckpoint(
   store: VolumeBackupStore,

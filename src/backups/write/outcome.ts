@@ -1,5 +1,5 @@
 /** The result of a step whose failure is reported, and does not end the backup. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 
 export type StepOutcome<T> = { state: 'done'; value: T; failure?: undefined } | { state: 'failed'; failure: string };
 

@@ -1,5 +1,5 @@
 /** Collects pages into packs, and writes a few packs at a time, while the next one is being filled. */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { writeSealedFile } from '../format/sealed-files.ts';
 import { BACKUP_PAGE_BYTES, holderOfFile, type StoredPack, type VolumeBackupStore } from '../format/volumes.ts';
 import type { RangeTable } from './range-table.ts';
@@ -56,7 +56,7 @@ export class PackWriter {
     open.entry[ENTRY_PAGES] = open.pages;
   }
 
-  /** Begins to write the open pack. Faults: those of an earlier write. */
+  /** Begins to write the open pack. @throws those of an earlier write. */
   async flush(): Promise<void> {
     if (this.#open !== undefined) {
       const { entry, pages } = this.#open;

@@ -3,7 +3,7 @@
  * and which old packs it rewrites. Pure.
  * Read next: comparison.ts, upload-state.ts (which ranges are visited), volume-packer.ts (carries the plan out).
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { RegionDigests } from '#src/volumes/replication/region-digests.ts';
 import { EXTENT_NUMBERS } from '../format/extents.ts';
 import { BACKUP_PAGE_BYTES, BACKUP_REGION_PAGES, type StoredPack } from '../format/volumes.ts';

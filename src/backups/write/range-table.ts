@@ -1,5 +1,5 @@
 /** Says for each page of one range of a volume which pack has it. An upload changes it, and stores it as a piece. Pure. */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { UNKNOWN_DIGEST } from '#src/volumes/replication/region-digests.ts';
 import { EXTENT_NUMBERS } from '../format/extents.ts';
 import { BACKUP_REGION_PAGES, type StoredPack, type StoredPages } from '../format/volumes.ts';

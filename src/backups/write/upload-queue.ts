@@ -1,5 +1,5 @@
 /** Runs a node's uploads of each volume one after the other, since an upload drops the snapshots before its own. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { SnapshotInUse } from './snapshot-owners.ts';
 
 export class UploadQueue {
@@ -15,7 +15,7 @@ export class UploadQueue {
     ];
   }
 
-  /** Only the newest of the waiting uploads runs, or a slow link would make the queue grow. Faults: BACKUP_REPLACED. */
+  /** Only the newest of the waiting uploads runs, or a slow link would make the queue grow. @throws BACKUP_REPLACED. */
   async run<T>({ volume, name }: Required<SnapshotInUse>, upload: () => Promise<T>): Promise<T> {
     const begin = (): Promise<T> => {
       this.#running.set(volume, name);
@@ -23,7 +23,7 @@ export class UploadQueue {
     };
     const start = async (): Promise<T> => {
       if (this.#last.get(volume)?.turn === turn) return await begin();
-      throw new Fault('BACKUP_REPLACED', 'a newer backup has taken the place of its upload', 'later');
+      throw new KontikiError('BACKUP_REPLACED', 'a newer backup has taken the place of its upload', 'later');
     };
     const turn: Promise<T> = this.#last.get(volume)?.turn.then(start, start) ?? begin();
     this.#last.set(volume, { name, turn });

@@ -11,7 +11,7 @@
  * why the position may never go back: a range that is closed has its piece, and pieces are never overwritten.
  * Read next: range-plan.ts (what happens in a range).
  */
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import {
   BACKUP_PAGE_BYTES,
   BACKUP_REGION_PAGES,
@@ -172,11 +172,11 @@ export class VolumeUploadState {
     this.#rewriteBytesLeft += REWRITE.perChangedByte * BACKUP_PAGE_BYTES;
   }
 
-  /** Faults: BACKUP_LOST_BLOCKS. */
+  /** @throws BACKUP_LOST_BLOCKS. */
   noteLost(page: number): void {
     if (this.#lost.add(page).size <= LOST_PAGES_MAX) return;
     const message = `${this.#start.about.volume} has more than ${LOST_PAGES_MAX} lost blocks`;
-    throw new Fault('BACKUP_LOST_BLOCKS', `${message}; restore it from an earlier backup`, 'never');
+    throw new KontikiError('BACKUP_LOST_BLOCKS', `${message}; restore it from an earlier backup`, 'never');
   }
 
   acceptPlan({ digests, rewriteBytes, hasDiffering }: RangePlan): void {

@@ -2,7 +2,7 @@
  * Runs the uploads of one backup side by side, and decides how long the backup waits for them. An upload that is left behind
  * goes on, and a later backup gets its result.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { UploadedVolume } from './volume-upload.ts';
 
@@ -18,8 +18,8 @@ export interface VolumeSaveOutcome {
   failure?: string;
 }
 
-export const stillUploading = (cause?: unknown): Fault =>
-  new Fault('BACKUP_UPLOADING', 'its upload takes long, and goes on', 'later', cause);
+export const stillUploading = (cause?: unknown): KontikiError =>
+  new KontikiError('BACKUP_UPLOADING', 'its upload takes long, and goes on', 'later', cause);
 
 /**
  * Once the next backup is due, it stops waiting as soon as that helps another volume: one whose claim group is done, or
@@ -52,7 +52,7 @@ export async function awaitUploads(
         slow.delete(id);
       } catch (error) {
         ended.set(id, { id, failure: errorMessageOf(error) });
-        if (!isFault(error, 'BACKUP_UPLOADING')) slow.delete(id);
+        if (!isKontikiError(error, 'BACKUP_UPLOADING')) slow.delete(id);
       }
       review();
     }

@@ -12,7 +12,7 @@
  * Read next: ../format/volumes.ts (the format, and the words range, region, piece and pack), volume-upload.ts (which
  * snapshot, and on which base).
  */
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { fnvText } from '#src/base/fnv1a.ts';
 import { freeBuffer } from '#src/base/free-buffer.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
@@ -103,7 +103,7 @@ export async function uploadVolumeBackup(
     : await (await IndexFiles.list(store)).add(index);
   if (gone !== undefined) {
     const path = `${holderOfFile(store, gone).folder}/${gone}`;
-    throw new Fault('BACKUP_BROKEN', `${path} is gone; the next attempt sends it again`, 'later');
+    throw new KontikiError('BACKUP_BROKEN', `${path} is gone; the next attempt sends it again`, 'later');
   }
   const indexBytes = await writeVolumeBackupIndex(store, indexNameOf(upload.time), index);
   await packer.checkpoints.remove();
@@ -240,7 +240,7 @@ class Packer {
     const regionCount = Math.min(table.digests.length, volumeRegions - first);
     const found = await digests?.({ first, count: regionCount });
     if (found === undefined && changes === undefined)
-      throw new Fault('VOLUME_CUT_BASE', `the node of ${about.volume} cannot compare it with a backup`, 'never');
+      throw new KontikiError('VOLUME_CUT_BASE', `the node of ${about.volume} cannot compare it with a backup`, 'never');
     const damagedFiles = new Set(this.#files?.addPacks(table.packs.filter((pack) => isOlderPack(pack, about.cut))));
 
     const plan = planRange(open, {

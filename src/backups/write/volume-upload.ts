@@ -3,7 +3,7 @@
  * no longer needed. Whatever cannot be read is left out of the plan, so that no failure repeats for ever.
  * Read next: volume-packer.ts (how it is written), ../format/volumes.ts (the format).
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import type { VolumeContentClient } from '#src/volumes/records/volume-content.ts';
@@ -66,10 +66,10 @@ export const isUsableSnapshot = ({ nodes = [] }: VolumeSnapshotRecord): boolean 
 
 /** Returns true if reading a snapshot, or comparing two, would fail in the same way again. */
 const isUnreadable = (error: unknown): boolean =>
-  isFault(error, 'VOLUME_DAMAGED') ||
-  isFault(error, 'VOLUME_CUT_LOST') ||
-  isFault(error, 'VOLUME_CUT_BASE') ||
-  (isFault(error, 'VOLUME_CUT') && error.retry === 'never');
+  isKontikiError(error, 'VOLUME_DAMAGED') ||
+  isKontikiError(error, 'VOLUME_CUT_LOST') ||
+  isKontikiError(error, 'VOLUME_CUT_BASE') ||
+  (isKontikiError(error, 'VOLUME_CUT') && error.retry === 'never');
 
 /** An interrupted upload is finished first, so that little remains to be sent even over a slow link. */
 export async function uploadVolume(context: VolumeUploadContext, upload: VolumeUpload): Promise<UploadedVolume> {

@@ -1,5 +1,5 @@
 /** The order of one scheduled backup: its objects, then its content, and only then the removal of older backups. */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { ClockReading } from '#src/base/stored-time.ts';
 import { backupName, backupTimeFromName, formatBackupTimestamp } from '../format/backup-names.ts';
 import { BackupPruner, type PrunedBackups } from '../prune/prune.ts';
@@ -41,7 +41,7 @@ export async function writeAndPruneBackups(run: BackupRun): Promise<FinishedBack
   // A full place would otherwise stay full, even after the user has chosen to keep less.
   const pruneAndFail = async (error: unknown): Promise<never> => {
     pruner.collectSoon();
-    if (isFault(error, 'BACKUP_PLACE_CHANGED')) throw error;
+    if (isKontikiError(error, 'BACKUP_PLACE_CHANGED')) throw error;
     await pruner.prune(target, { ...settings, now }).catch(() => undefined); // The first error says more.
     throw error;
   };

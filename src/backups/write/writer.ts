@@ -3,7 +3,7 @@
  * backup is still there, and reads old files back.
  * Read next: write-and-prune.ts (the order of a backup), backup-content.ts, ../check/read-back.ts.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -155,14 +155,18 @@ class BackupWriter {
     return await this.#running.written;
   }
 
-  /** Faults: BACKUP_VERIFY_UNKNOWN. */
+  /** @throws BACKUP_VERIFY_UNKNOWN. */
   verify({ settings, credentials, identity, ...recorded }: BackupVerifyRequest): BackupVerifyProgress {
     const { wire, clock, clusterId, openPlace } = this.#options;
     const last = this.#verifying;
     if (last !== undefined && (settings === undefined || last.isDone === undefined)) return last;
     const node = nodeNameOfMember(wire.self);
     if (settings === undefined)
-      throw new Fault('BACKUP_VERIFY_UNKNOWN', `${node} has restarted while it read; repeat the command`, 'never');
+      throw new KontikiError(
+        'BACKUP_VERIFY_UNKNOWN',
+        `${node} has restarted while it read; repeat the command`,
+        'never',
+      );
     const progress: BackupVerifyProgress = {
       node,
       doneBytes: 0,
@@ -222,7 +226,7 @@ class BackupWriter {
         return { gone: `only ${found.volumeCount} of its ${content.volumeCount} volumes are left` };
       return content.hasImages && found.imageCount === 0 ? { gone: 'its images are missing' } : {};
     } catch (error) {
-      const isGone = ['BACKUP_ABSENT', 'BACKUP_BROKEN', 'BACKUP_NO_PLACE'].some((code) => isFault(error, code));
+      const isGone = ['BACKUP_ABSENT', 'BACKUP_BROKEN', 'BACKUP_NO_PLACE'].some((code) => isKontikiError(error, code));
       if (!isGone) throw error;
       return { gone: errorMessageOf(error) };
     }
@@ -242,7 +246,7 @@ class BackupWriter {
     const [outcome] = await Promise.allSettled([this.#write(target, request)]);
     volumes.endAttempt();
     // Another place knows no snapshot's owner, so the bases of the next uploads would be dropped. Further attempts take none.
-    if (outcome.status === 'rejected' && isFault(outcome.reason, 'BACKUP_PLACE_CHANGED')) throw outcome.reason;
+    if (outcome.status === 'rejected' && isKontikiError(outcome.reason, 'BACKUP_PLACE_CHANGED')) throw outcome.reason;
     const left = await this.#reconcileSnapshots(
       target,
       outcome.status === 'fulfilled' ? outcome.value.manifest : undefined,
@@ -381,7 +385,7 @@ class BackupWriter {
     }
   }
 
-  /** Faults: BACKUP_NOT_MOUNTED, before anything is written to the wrong disk. */
+  /** @throws BACKUP_NOT_MOUNTED, before anything is written to the wrong disk. */
   async #isOnDataDisk({ settings: { directory }, wasApart }: BackupWriteRequest): Promise<boolean> {
     const { placeOf, wire } = this.#options;
     if (directory === undefined || placeOf === undefined) return false;
@@ -390,6 +394,6 @@ class BackupWriter {
     if (missing === undefined) return isOnDataDisk;
     const message = `nothing is mounted at ${missing} on ${nodeNameOfMember(wire.self)}: the backup would be on the same disk as the data`;
     const remedy = `mount it ('mount ${missing}'), or ${unmounted === undefined ? "run 'kontiki backup now --new-place'" : 'name another directory'}`;
-    throw new Fault('BACKUP_NOT_MOUNTED', `${message}; ${remedy}`, 'later');
+    throw new KontikiError('BACKUP_NOT_MOUNTED', `${message}; ${remedy}`, 'later');
   }
 }

@@ -2,7 +2,7 @@
  * The port for a certificate authority that speaks ACME (RFC 8555) and validates a host name by sending it an HTTP
  * request (HTTP-01). Every step identifies the order by its URL, so that one node can continue an order that another
  * began.
- * Faults: ACME_REFUSED if the authority rejects the request, so that a retry is pointless. ACME_UNREACHABLE if it may
+ * @throws ACME_REFUSED if the authority rejects the request, so that a retry is pointless. ACME_UNREACHABLE if it may
  * respond later; `acmeRetryAfterMs` returns the delay, if the authority specified one.
  */
 

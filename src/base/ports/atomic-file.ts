@@ -11,7 +11,8 @@ export const TEMP_FILE_SUFFIX = '.new';
 type Files = Pick<Disk, 'open' | 'remove' | 'rename' | 'syncDirectory'>;
 
 /**
- * Replaces the file atomically. The new content is durable when the promise resolves. Faults: those of the Disk port.
+ * Replaces the file atomically. The new content is durable when the promise resolves.
+ * @throws those of the Disk port.
  */
 export async function writeFileAtomic(disk: Files, path: string, content: Uint8Array | string): Promise<void> {
   const aside = path + TEMP_FILE_SUFFIX;

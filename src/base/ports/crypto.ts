@@ -69,7 +69,8 @@ export interface Crypto {
   extendAuthority(authority: CertificateAuthority, validityDays: number): Promise<CertificateAuthority>;
   /**
    * Cross-signs another authority. A server that presents the result after its own certificate is also trusted by
-   * clients that know only `authority`. Faults: CERTIFICATE_INVALID.
+   * clients that know only `authority`.
+   * @throws CERTIFICATE_INVALID.
    */
   crossSign(authority: CertificateAuthority, certificatePem: string): Promise<string>;
   generateKeyPair(): Promise<KeyPair>;
@@ -80,11 +81,11 @@ export interface Crypto {
   generateToolKeyPair(): Promise<KeyPair>;
   issueCertificate(authority: CertificateAuthority, spec: CertificateSpec): Promise<string>;
   /**
-   * Signs a certificate request. Faults: CERTIFICATE_INVALID, including when the request is not signed with its own
-   * key.
+   * Signs a certificate request.
+   * @throws CERTIFICATE_INVALID, including when the request is not signed with its own key.
    */
   signRequest(authority: CertificateAuthority, spec: CertificateRequestSpec): Promise<string>;
-  /** Parses a certificate. Faults: CERTIFICATE_INVALID. */
+  /** Parses a certificate. @throws CERTIFICATE_INVALID. */
   describeCertificate(pem: string): CertificateInfo;
   /** Returns true if the private key matches the certificate. Unparsable input yields false. */
   holdsKey(certificatePem: string, privateKeyPem: string): boolean;
@@ -94,7 +95,7 @@ export interface Crypto {
    * Encrypts and authenticates (AES-256-GCM). The key has 32 bytes; `open` needs the same `context`. Layout: nonce ‖ text ‖ tag.
    */
   seal(key: Uint8Array, plain: Uint8Array, context: string): Promise<Uint8Array>;
-  /** Decrypts the result of `seal`. Faults: SEAL_BROKEN if the key, context or bytes do not match. */
+  /** Decrypts the result of `seal`. @throws SEAL_BROKEN if the key, context or bytes do not match. */
   open(key: Uint8Array, sealed: Uint8Array, context: string): Promise<Uint8Array>;
   /**
    * Synchronous versions of `seal` and `open`, because stored values are read within the event-loop turn that requests
@@ -112,10 +113,11 @@ export interface Crypto {
   verifySignature(publicKeyPem: string, bytes: Uint8Array, signature: Uint8Array): Promise<boolean>;
   /**
    * Derives a 32-byte shared secret by ECDH with P-256. The certificate's owner derives the same from its private key
-   * and our certificate. Faults: CERTIFICATE_INVALID.
+   * and our certificate.
+   * @throws CERTIFICATE_INVALID.
    */
   agree(privateKeyPem: string, certificatePem: string): Uint8Array;
-  /** Parses a public key. Faults: CERTIFICATE_INVALID. */
+  /** Parses a public key. @throws CERTIFICATE_INVALID. */
   describePublicKey(pem: string): PublicKeyInfo;
   sha256(bytes: Uint8Array): Uint8Array;
   /** Compares two byte arrays in constant time. */

@@ -23,8 +23,8 @@ export interface DatagramTarget {
 
 export interface Datagrams {
   /**
-   * Starts a server. Faults: DATAGRAM_ADDRESS_IN_USE, DATAGRAM_PERMISSION and DATAGRAM_ADDRESS, each of which names the
-   * address.
+   * Starts a server.
+   * @throws DATAGRAM_ADDRESS_IN_USE, DATAGRAM_PERMISSION and DATAGRAM_ADDRESS, each of which names the address.
    */
   serve(options: {
     host: string;
@@ -40,7 +40,7 @@ export interface Datagrams {
   }): Promise<DatagramServer>;
   /**
    * Sends one message from a new port, and waits for the first reply that `accept` accepts; other replies are dropped.
-   * Faults: DATAGRAM_TIMEOUT, DATAGRAM_UNREACHABLE.
+   * @throws DATAGRAM_TIMEOUT, DATAGRAM_UNREACHABLE.
    */
   ask(options: {
     target: DatagramTarget;

@@ -2,10 +2,10 @@
  * The disk port: files under one data directory. Paths are relative to it, '/'-separated, without '..'.
  * Crash model: anything written and not yet covered by a completed `sync` may be lost, torn at 512-byte sectors, or
  * persisted out of order. A name changed by open, rename or remove is durable only after `syncDirectory` of its parent.
- * Faults: DISK_FULL, DISK_IO (fatal for the file: never retry on the same handle), DISK_NOT_FOUND, DISK_PERMISSION,
+ * @throws DISK_FULL, DISK_IO (fatal for the file: never retry on the same handle), DISK_NOT_FOUND, DISK_PERMISSION,
  * DISK_LOCKED.
  */
-import type { Fault } from '#src/base/fault.ts';
+import type { KontikiError } from '#src/base/errors.ts';
 
 export interface DiskFile {
   readonly path: string;
@@ -28,7 +28,8 @@ export interface RunningHash {
 export interface Disk {
   /**
    * Opens a file. With `create`, a missing file is created, but its parents must exist. With `readOnly`, it needs no right
-   * to write, and must not be written. Faults: DISK_NOT_FOUND.
+   * to write, and must not be written.
+   * @throws DISK_NOT_FOUND.
    */
   open(path: string, options?: { create?: boolean; readOnly?: boolean }): Promise<DiskFile>;
   exists(path: string): Promise<boolean>;
@@ -48,7 +49,8 @@ export interface Disk {
   freeBytes(): Promise<number>;
   /**
    * Locks the data directory for this process until it exits. `lost` is called if the directory is removed meanwhile,
-   * since further writes would be lost. Faults: DISK_LOCKED, which names the holder's pid.
+   * since further writes would be lost.
+   * @throws DISK_LOCKED, which names the holder's pid.
    */
-  lock(lost?: (fault: Fault) => void): Promise<void>;
+  lock(lost?: (fault: KontikiError) => void): Promise<void>;
 }

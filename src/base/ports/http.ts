@@ -53,11 +53,12 @@ export interface HttpRequest {
   remoteAddress: string;
   /** Present when a client certificate was verified against `clientAuthorityPem`. */
   client?: HttpClientIdentity;
-  /** Reads the whole body. Faults: HTTP_BODY_TOO_LARGE (413), HTTP_BODY_TIMEOUT (408), HTTP_ABORTED. */
+  /** Reads the whole body. @throws HTTP_BODY_TOO_LARGE (413), HTTP_BODY_TIMEOUT (408), HTTP_ABORTED. */
   body(limits: HttpBodyLimits): Promise<Uint8Array>;
   /**
    * Streams the body in chunks at the reader's pace, as an alternative to `body`. Absent if the body has been read
-   * already. Faults: HTTP_ABORTED.
+   * already.
+   * @throws HTTP_ABORTED.
    */
   parts?(): AsyncIterable<Uint8Array>;
 }
@@ -194,8 +195,8 @@ export interface HttpFetchOptions {
   certificatePem?: string;
   privateKeyPem?: string;
   /**
-   * True if the URL is untrusted, so that neither its address nor its host name may lead to this machine. Faults:
-   * HTTP_UNREACHABLE.
+   * True if the URL is untrusted, so that neither its address nor its host name may lead to this machine.
+   * @throws HTTP_UNREACHABLE.
    */
   isOutside?: boolean;
   /** True if the URL names a node, Pod or Service of this cluster, so that the machine's HTTP proxy is never used. */
@@ -229,7 +230,7 @@ export interface HttpOpenOptions extends Omit<
 export interface HttpStreamingResponse {
   status: number;
   headers: HttpHeaders;
-  /** Reads the next chunk; undefined at the end. A slow reader slows the server down. Faults: HTTP_UNREACHABLE. */
+  /** Reads the next chunk; undefined at the end. A slow reader slows the server down. @throws HTTP_UNREACHABLE. */
   read(): Promise<Uint8Array | undefined>;
   /** Closes the connection. Idempotent. */
   cancel(): void;
@@ -238,16 +239,16 @@ export interface HttpStreamingResponse {
 }
 
 export interface Http {
-  /** Starts an HTTP server. Faults: HTTP_ADDRESS_IN_USE, which names the address and the remedy. */
+  /** Starts an HTTP server. @throws HTTP_ADDRESS_IN_USE, which names the address and the remedy. */
   serve(options: HttpServeOptions): Promise<HttpServer>;
   /**
-   * Sends a request and reads the whole response. Faults: HTTP_UNREACHABLE, HTTP_TIMEOUT, HTTP_CERTIFICATE,
-   * HTTP_BODY_TOO_LARGE.
+   * Sends a request and reads the whole response.
+   * @throws HTTP_UNREACHABLE, HTTP_TIMEOUT, HTTP_CERTIFICATE, HTTP_BODY_TOO_LARGE.
    */
   fetch(options: HttpFetchOptions): Promise<HttpFetchResult>;
   /**
-   * Sends a request, and resolves when the response headers arrive; `timeoutMs` applies only until then. Faults: those
-   * of `fetch`.
+   * Sends a request, and resolves when the response headers arrive; `timeoutMs` applies only until then.
+   * @throws those of `fetch`.
    */
   open(options: HttpOpenOptions): Promise<HttpStreamingResponse>;
 }

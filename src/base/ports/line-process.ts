@@ -2,7 +2,7 @@
 export interface LineProcess {
   /**
    * Sends one line, and returns the next line that begins with `prefix`, without it. Other output is the program's log.
-   * Faults: LINE_PROCESS_ENDED and LINE_PROCESS_SILENT, with the end of the log.
+   * @throws LINE_PROCESS_ENDED and LINE_PROCESS_SILENT, with the end of the log.
    */
   exchange(line: string, timeoutMs: number): Promise<string>;
   /** Kills it with its children. */

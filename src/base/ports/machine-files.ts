@@ -48,7 +48,8 @@ export interface MachineFiles {
   listLogs(): Promise<ListedContainerLog[]>;
   /**
    * Reads on in a log that is listed, or was a moment ago; undefined if there is nothing new. A call can be repeated if
-   * its result was lost. Faults: those of reading files.
+   * its result was lost.
+   * @throws those of reading files.
    */
   readLog(name: string, from: LogFilePosition | undefined): Promise<LogFileChunk | undefined>;
   filesystems(): Promise<HostFilesystemUsage[]>;

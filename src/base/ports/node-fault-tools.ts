@@ -22,7 +22,7 @@ export interface NodeProcessFault {
   lost?: { links: PodLinkName[]; containers: number } | undefined;
 }
 
-/** Such a fault is kept by a process of its own, so it ends on time even if no node is left. Faults: POD_FAULT_REFUSED. */
+/** Such a fault is kept by a process of its own, so it ends on time even if no node is left. @throws POD_FAULT_REFUSED. */
 export interface NodeProcessFaults {
   /** Nothing happens before `begin`. If this node is the victim, that may never return. */
   prepare(fault: NodeProcessFault): Promise<{ begin(): Promise<void>; cancel(): void }>;
@@ -33,7 +33,7 @@ export interface NodeProcessFaults {
 
 /** Links between servers that no injected fault touches. */
 export interface SideLinks {
-  /** Faults: those of `Transport.connect`. */
+  /** @throws those of `Transport.connect`. */
   connect(to: { address: string; member: string; timeoutMs: number }): Promise<TransportLink>;
   onAccept(handle: (link: TransportLink) => void): void;
 }

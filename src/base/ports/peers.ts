@@ -60,13 +60,14 @@ export interface Peers {
   send(to: NodeName, channel: string, message: unknown): void;
   onMessage(channel: string, handle: (from: NodeName, message: unknown) => void): void;
   /**
-   * Sends a request and waits for the response. Faults: WIRE_UNREACHABLE, WIRE_OVERLOADED and WIRE_NO_METHOD (never
-   * executed), WIRE_TIMEOUT and WIRE_LOST (outcome unknown), the Fault that the handler threw, with its code and retry,
+   * Sends a request and waits for the response.
+   * @throws WIRE_UNREACHABLE, WIRE_OVERLOADED and WIRE_NO_METHOD (never
+   * executed), WIRE_TIMEOUT and WIRE_LOST (outcome unknown), the KontikiError that the handler threw, with its code and retry,
    * or WIRE_HANDLER if it threw something else.
    */
   request(to: NodeName, method: string, payload: unknown, options: { timeoutMs: number }): Promise<unknown>;
   onRequest(method: string, handle: (from: NodeName, payload: unknown) => Promise<unknown>): void;
-  /** Open a flow-controlled byte stream over the bulk link. Faults: WIRE_UNREACHABLE, WIRE_REFUSED, WIRE_OVERLOADED, WIRE_LOST. */
+  /** Open a flow-controlled byte stream over the bulk link. @throws WIRE_UNREACHABLE, WIRE_REFUSED, WIRE_OVERLOADED, WIRE_LOST. */
   openStream(to: NodeName, method: string, header: unknown): Promise<ByteStream>;
   /**
    * Registers a stream handler, which then owns the stream. A Fault that it throws rejects the stream and is passed to

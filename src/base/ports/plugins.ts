@@ -2,7 +2,7 @@
  * The port for external programs that extend a node, each behind its own socket: CSI drivers and device drivers. As
  * with Kubernetes' kubelet, they are discovered by their sockets in the folder `plugins_registry`. Real:
  * drivers/plugins/plugins.ts.
- * Faults of calls: PLUGIN_UNAVAILABLE (no response in time), PLUGIN_REFUSED (with the plug-in's own message).
+ * The calls throw PLUGIN_UNAVAILABLE (no response in time), PLUGIN_REFUSED (with the plug-in's own message).
  */
 
 export interface PluginInfo {

@@ -1,7 +1,8 @@
 /**
  * The port through which a node injects faults into the processes, links and file systems of its Pods. Only nodes
  * that take faults have it. Each change is undone when the node's process exits, however it
- * exits. Faults: POD_FAULT_REFUSED, with the reason why this machine cannot do it.
+ * exits.
+ * @throws POD_FAULT_REFUSED, with the reason why this machine cannot do it.
  */
 import type { FaultDirection, FaultHost, FaultRequest } from '../fault-request.ts';
 
@@ -15,7 +16,7 @@ export interface PodFaultOutcome {
 }
 
 export interface AppliedPodFault {
-  /** Undoes the change. Faults: POD_FAULT_NOT_UNDONE. */
+  /** Undoes the change. @throws POD_FAULT_NOT_UNDONE. */
   end(): Promise<PodFaultOutcome>;
 }
 

@@ -6,8 +6,8 @@
 export interface TcpRelay {
   /**
    * Listens on a local address. `targets` returns HOST:PORT of the backends that are currently reachable, best first. A
-   * connection whose backend is no longer listed is closed, so that its client reconnects. Faults: HTTP_ADDRESS_IN_USE,
-   * HTTP_ADDRESS_UNAVAILABLE.
+   * connection whose backend is no longer listed is closed, so that its client reconnects.
+   * @throws HTTP_ADDRESS_IN_USE, HTTP_ADDRESS_UNAVAILABLE.
    */
   listen(place: { host: string; port: number }, targets: () => readonly string[]): Promise<RelayListener>;
 }
@@ -42,7 +42,8 @@ export interface RelayedPort {
 export interface RestartSafeRelay {
   /**
    * Takes over the ports from the stand-in process that served them while the node restarted, or else opens them.
-   * Clients wait until `targetsKnown` has resolved. Faults: those of `TcpRelay`; no port stays open after a fault.
+   * Clients wait until `targetsKnown` has resolved.
+   * @throws those of `TcpRelay`; no port stays open after a fault.
    */
   listen(options: {
     host: string;

@@ -2,7 +2,7 @@
  * The port to a container runtime, modelled on the CRI (runtime.v1): a Pod sandbox holds the network namespace, and
  * containers run inside it. Drivers: docker, containerd, process, sim. Each driver chooses its own ids. Every sandbox
  * and container keeps the labels it was created with, so that a restarted kubelet can adopt it by its labels.
- * Faults: RUNTIME_UNAVAILABLE, RUNTIME_NOT_FOUND, RUNTIME_START_FAILED (bad command), RUNTIME_IMAGE_PULL,
+ * @throws RUNTIME_UNAVAILABLE, RUNTIME_NOT_FOUND, RUNTIME_START_FAILED (bad command), RUNTIME_IMAGE_PULL,
  * RUNTIME_IMAGE_NEVER_PULL, RUNTIME_IMAGE_PRIVATE, RUNTIME_PERMISSION, RUNTIME_UNSUPPORTED.
  */
 export interface RuntimeInfo {
@@ -51,8 +51,8 @@ export interface SandboxSpec {
   hostPid?: boolean;
   hostIpc?: boolean;
   /**
-   * Whether the Pod gets its own user namespace, in which its user ids differ from the host's. Faults:
-   * RUNTIME_UNSUPPORTED if the engine has no user namespaces.
+   * Whether the Pod gets its own user namespace, in which its user ids differ from the host's.
+   * @throws RUNTIME_UNSUPPORTED if the engine has no user namespaces.
    */
   userNamespace?: boolean;
   /** Kernel settings of the Pod's own namespaces. */
@@ -508,12 +508,13 @@ export interface Runtime {
     credentials?: RegistryCredentials[],
   ): Promise<EnsuredImage>;
   listImages(): Promise<ListedImage[]>;
-  /** Exports an image as an archive that `loadImages` accepts on any node. Faults: RUNTIME_NOT_FOUND. */
+  /** Exports an image as an archive that `loadImages` accepts on any node. @throws RUNTIME_NOT_FOUND. */
   saveImage(image: string): Promise<OutputStream>;
   /**
    * Loads an archive of images and returns their names. All Pods may use the images, unless `granted` restricts an
    * image to Pods that have the given credentials. With `choose`, the archive may be in OCI format or compressed, and
-   * its images are treated as if they had been pulled. Faults: RUNTIME_IMAGE_LOAD.
+   * its images are treated as if they had been pulled.
+   * @throws RUNTIME_IMAGE_LOAD.
    */
   loadImages(
     archive: AsyncIterable<Uint8Array>,
@@ -522,7 +523,7 @@ export interface Runtime {
   ): Promise<string[]>;
   /**
    * Removes an image name, and the image itself if that was its last name. Drivers without images omit this method.
-   * Faults: RUNTIME_REFUSED if a container uses the image.
+   * @throws RUNTIME_REFUSED if a container uses the image.
    */
   removeImage?(name: string): Promise<void>;
   /** The node's records of the loaded images that it has installed. Absent in drivers that have no images. */

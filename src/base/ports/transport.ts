@@ -67,7 +67,7 @@ export interface SharedPortServers {
 }
 
 export interface Transport {
-  /** Listens for links. Faults: NETWORK_ADDRESS_IN_USE and NETWORK_LISTEN, whose messages include the address. */
+  /** Listens for links. @throws NETWORK_ADDRESS_IN_USE and NETWORK_LISTEN, whose messages include the address. */
   listen(options: {
     host: string;
     port: number;
@@ -78,7 +78,7 @@ export interface Transport {
     acceptSide?: (link: TransportLink) => void;
     guests?: SharedPortServers | undefined;
   }): Promise<LinkListener>;
-  /** Opens a link to another node. Faults: NETWORK_UNREACHABLE, NETWORK_TIMEOUT, NETWORK_CERTIFICATE. */
+  /** Opens a link to another node. @throws NETWORK_UNREACHABLE, NETWORK_TIMEOUT, NETWORK_CERTIFICATE. */
   connect(options: {
     address: string;
     kind: LinkKind;

@@ -71,8 +71,8 @@ export interface VolumeNetwork {
    */
   connect(to: VolumePeerAddress, opened: (isCompatible: boolean) => void): VolumeConnection;
   /**
-   * Sends one request for volume content on a dedicated connection. Faults: VOLUME_LINK, and any fault that the peer
-   * returns.
+   * Sends one request for volume content on a dedicated connection.
+   * @throws VOLUME_LINK, and any fault that the peer returns.
    */
   askContent(to: VolumePeerAddress, asked: object): AsyncGenerator<VolumeExtent, unknown, void>;
   /** Accepts connections at a path that only this user can open. Returns a function that stops accepting. */

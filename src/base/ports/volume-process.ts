@@ -41,13 +41,14 @@ export interface VolumeProcess {
   readonly program: { id: string; command: readonly string[] };
   /**
    * Connects to this node's volume process, starting it if it is not running. `closed` is called once, when the process
-   * exits. Faults: VOLUME_PROCESS, whose message says what this machine lacks.
+   * exits.
+   * @throws VOLUME_PROCESS, whose message says what this machine lacks.
    */
   connect(on: { message: (message: unknown) => void; closed: () => void }): Promise<VolumeProcessLink>;
   /**
    * Sends a request that reads or writes volume content (src/volumes/process/content.ts). It streams extents in both
-   * directions and returns the result. A slow reader applies backpressure. Faults: those of the requested operation;
-   * VOLUME_PROCESS if the process is not running or exits during the request.
+   * directions and returns the result. A slow reader applies backpressure.
+   * @throws those of the requested operation; VOLUME_PROCESS if the process is not running or exits during the request.
    */
   exchange(asked: object, given?: AsyncIterable<VolumeExtent>): AsyncGenerator<VolumeExtent, unknown, void>;
   /** Returns the free bytes on the disk that stores the volume copies. */

@@ -1,7 +1,7 @@
 /**
  * The port that provides Pod volumes as host directories, which the container engine can mount. Real drivers:
  * drivers/volumes, and a `volumes.ts` next to each engine's driver; simulated: sim/runtime.ts.
- * Faults: RUNTIME_VOLUME, RUNTIME_PERMISSION, RUNTIME_UNSUPPORTED.
+ * @throws RUNTIME_VOLUME, RUNTIME_PERMISSION, RUNTIME_UNSUPPORTED.
  */
 export interface VolumeFile {
   content: Uint8Array;
@@ -85,17 +85,17 @@ export interface Volumes {
     volume: OwnedVolume & {
       medium: '' | 'Memory';
       sizeBytes?: number;
-      /** The volume was in use before, so it is not recreated if it is missing. Faults: RUNTIME_VOLUME_LOST, with its path. */
+      /** The volume was in use before, so it is not recreated if it is missing. @throws RUNTIME_VOLUME_LOST, with its path. */
       mustExist?: boolean;
     },
   ): Promise<{ hostPath: string }>;
-  /** Provides the files of a locally present image as a directory to mount read-only. Faults: RUNTIME_UNSUPPORTED. */
+  /** Provides the files of a locally present image as a directory to mount read-only. @throws RUNTIME_UNSUPPORTED. */
   mountImage(volume: VolumeName & { image: string }): Promise<{ hostPath: string }>;
   /** Mounts a folder of an NFS server for one Pod. Idempotent, and `remove` unmounts it. It ends even if the server hangs. */
   mountNfs(volume: NfsVolume): Promise<{ hostPath: string }>;
   /** Bytes on disk that an emptyDir takes. */
   emptyDirBytes(volume: VolumeName): Promise<number>;
-  /** Checks that a path of the host has the given type, and makes it if the type allows that. Faults: RUNTIME_VOLUME. */
+  /** Checks that a path of the host has the given type, and makes it if the type allows that. @throws RUNTIME_VOLUME. */
   openHostPath(volume: { path: string; type: string }): Promise<void>;
   /**
    * Changes the group of a `local` volume's files to a Pod's fsGroup. With `unlessRootHas`, nothing changes if the
@@ -104,7 +104,8 @@ export interface Volumes {
   giveToGroup(volume: { path: string; fsGroup: number; unlessRootHas: boolean }): Promise<void>;
   /**
    * A file that a container has written into the volume at `hostPath`; undefined if there is none. Links are never followed out of
-   * the volume. Faults: RUNTIME_VOLUME, also for a file of more than `bytesMax`.
+   * the volume.
+   * @throws RUNTIME_VOLUME, also for a file of more than `bytesMax`.
    */
   readFile(file: { hostPath: string; path: string; bytesMax: number }): Promise<Uint8Array | undefined>;
   /** Remove all volumes of a Pod; idempotent. */
@@ -117,7 +118,7 @@ export interface Volumes {
 
 /**
  * The port that packs a host directory into a tar archive and unpacks it again. Real driver: drivers/archives.ts.
- * Faults: RUNTIME_VOLUME.
+ * @throws RUNTIME_VOLUME.
  */
 export interface Archives {
   /**

@@ -2,7 +2,7 @@
  * Decodes and encodes SPDY/3.1 frames. A control frame has a size limit and is delivered only when complete. The
  * payload of a data frame is passed on as it arrives, so a long frame is not buffered.
  */
-import { encodeUint32BigEndian, spdyProtocolFault } from './header-block.ts';
+import { encodeUint32BigEndian, spdyProtocolError } from './header-block.ts';
 
 const VERSION = 3;
 const HEAD_BYTES = 8;
@@ -50,7 +50,7 @@ export type SpdyFrame =
   | { type: 'goAway'; lastStreamId: number; status: number }
   | { type: 'windowUpdate'; streamId: number; delta: number };
 
-/** Parses received bytes into SPDY frames. @throws Fault SPDY_PROTOCOL, after which the connection cannot be read. */
+/** Parses received bytes into SPDY frames. @throws KontikiError SPDY_PROTOCOL, after which the connection cannot be read. */
 export class SpdyFrameReader {
   #waiting: Uint8Array = new Uint8Array();
   /** The data frame whose payload is arriving. */
@@ -80,7 +80,7 @@ export class SpdyFrameReader {
       const length = head.getUint32(4) & 0xff_ff_ff;
       if ((head.getUint8(0) & CONTROL_BIT) === 0) {
         const streamId = head.getUint32(0);
-        if (streamId === 0) throw spdyProtocolFault('data of stream 0');
+        if (streamId === 0) throw spdyProtocolError('data of stream 0');
         at += HEAD_BYTES;
         const fin = (flags & SPDY_FLAG_FIN) !== 0;
         if (length > 0) this.#data = { streamId, left: length, fin };
@@ -88,9 +88,9 @@ export class SpdyFrameReader {
         continue;
       }
       const version = head.getUint16(0) & 0x7fff;
-      if (version !== VERSION) throw spdyProtocolFault(`version ${version}; only 3 is spoken here`);
+      if (version !== VERSION) throw spdyProtocolError(`version ${version}; only 3 is spoken here`);
       if (length > SPDY_CONTROL_BYTES_MAX)
-        throw spdyProtocolFault(`a control frame of ${length} bytes; at most ${SPDY_CONTROL_BYTES_MAX}`);
+        throw spdyProtocolError(`a control frame of ${length} bytes; at most ${SPDY_CONTROL_BYTES_MAX}`);
       if (bytes.length - at < HEAD_BYTES + length) break;
       const payload = bytes.subarray(at + HEAD_BYTES, at + HEAD_BYTES + length);
       at += HEAD_BYTES + length;
@@ -106,11 +106,11 @@ function controlFrame(type: number, flags: number, payload: Uint8Array): SpdyFra
   const view = new DataView(payload.buffer, payload.byteOffset, payload.length);
   const fin = (flags & SPDY_FLAG_FIN) !== 0;
   const need = (bytes: number, what: string): void => {
-    if (payload.length < bytes) throw spdyProtocolFault(`${what} of ${payload.length} bytes`);
+    if (payload.length < bytes) throw spdyProtocolError(`${what} of ${payload.length} bytes`);
   };
   const streamAt = (offset: number): number => {
     const streamId = view.getUint32(offset) & 0x7fff_ffff;
-    if (streamId === 0) throw spdyProtocolFault('a frame of stream 0');
+    if (streamId === 0) throw spdyProtocolError('a frame of stream 0');
     return streamId;
   };
   switch (type) {
@@ -135,14 +135,14 @@ function controlFrame(type: number, flags: number, payload: Uint8Array): SpdyFra
     case TYPE.windowUpdate: {
       need(8, 'a WINDOW_UPDATE');
       const delta = view.getUint32(4) & 0x7fff_ffff;
-      if (delta === 0) throw spdyProtocolFault('a WINDOW_UPDATE of nothing');
+      if (delta === 0) throw spdyProtocolError('a WINDOW_UPDATE of nothing');
       return { type: 'windowUpdate', streamId: view.getUint32(0) & 0x7fff_ffff, delta };
     }
     case TYPE.settings: {
       need(4, 'a SETTINGS');
       const count = view.getUint32(0);
       if (count > SETTINGS_MAX || payload.length < 4 + count * 8)
-        throw spdyProtocolFault(`a SETTINGS of ${count} entries`);
+        throw spdyProtocolError(`a SETTINGS of ${count} entries`);
       const values = new Map<number, number>();
       for (let at = 4; at < 4 + count * 8; at += 8) values.set(view.getUint32(at) & 0xff_ff_ff, view.getUint32(at + 4));
       return { type: 'settings', values };

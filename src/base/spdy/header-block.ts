@@ -12,7 +12,7 @@ import {
   zlibInflateSetDictionary,
   ZStream,
 } from 'pako';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 
 export type SpdyHeaders = ReadonlyMap<string, string>;
 
@@ -97,7 +97,7 @@ export class SpdyHeaderReader {
   readonly #inflater = new Inflater(SPDY_DICTIONARY);
 
   /**
-   * Decodes one header block. @throws Fault SPDY_COMPRESSION or SPDY_PROTOCOL, after which the connection cannot be
+   * Decodes one header block. @throws KontikiError SPDY_COMPRESSION or SPDY_PROTOCOL, after which the connection cannot be
    * read.
    */
   read(compressed: Uint8Array): SpdyHeaders {
@@ -106,40 +106,41 @@ export class SpdyHeaderReader {
     const decoder = new TextDecoder();
     let at = 0;
     const number = (): number => {
-      if (at + 4 > bytes.length) throw spdyProtocolFault('a header block ends early');
+      if (at + 4 > bytes.length) throw spdyProtocolError('a header block ends early');
       at += 4;
       return view.getUint32(at - 4);
     };
     const text = (): string => {
       const length = number();
-      if (length > bytes.length - at) throw spdyProtocolFault('a header is longer than its block');
+      if (length > bytes.length - at) throw spdyProtocolError('a header is longer than its block');
       at += length;
       return decoder.decode(bytes.subarray(at - length, at));
     };
     const count = number();
-    if (count > SPDY_HEADER_PAIRS_MAX) throw spdyProtocolFault(`${count} headers; at most ${SPDY_HEADER_PAIRS_MAX}`);
+    if (count > SPDY_HEADER_PAIRS_MAX) throw spdyProtocolError(`${count} headers; at most ${SPDY_HEADER_PAIRS_MAX}`);
     const headers = new Map<string, string>();
     for (let i = 0; i < count; i += 1) {
       const name = text().toLowerCase();
       const value = text();
-      if (name === '') throw spdyProtocolFault('a header without a name');
-      if (headers.has(name)) throw spdyProtocolFault(`the header ${JSON.stringify(name.slice(0, 100))} comes twice`);
+      if (name === '') throw spdyProtocolError('a header without a name');
+      if (headers.has(name)) throw spdyProtocolError(`the header ${JSON.stringify(name.slice(0, 100))} comes twice`);
       headers.set(name, value);
     }
-    if (at !== bytes.length) throw spdyProtocolFault('bytes follow a header block');
+    if (at !== bytes.length) throw spdyProtocolError('bytes follow a header block');
     return headers;
   }
 }
 
-export function spdyProtocolFault(why: string): Fault {
-  return new Fault('SPDY_PROTOCOL', `malformed SPDY: ${why}`, 'never');
+export function spdyProtocolError(why: string): KontikiError {
+  return new KontikiError('SPDY_PROTOCOL', `malformed SPDY: ${why}`, 'never');
 }
 
 export function encodeUint32BigEndian(value: number): [number, number, number, number] {
   return [(value >>> 24) & 0xff, (value >>> 16) & 0xff, (value >>> 8) & 0xff, value & 0xff];
 }
 
-const broken = (why: string): Fault => new Fault('SPDY_COMPRESSION', `compressed headers are broken: ${why}`, 'never');
+const broken = (why: string): KontikiError =>
+  new KontikiError('SPDY_COMPRESSION', `compressed headers are broken: ${why}`, 'never');
 
 /**
  * Decompresses (RFC 1950) the headers of a SPDY connection, which are one stream. The window and the dictionary live as long as
@@ -155,7 +156,7 @@ class Inflater {
     zlibInflateInit(this.#stream);
   }
 
-  /** Decompresses the blocks of one frame. @throws Fault SPDY_COMPRESSION, after which nothing can be read. */
+  /** Decompresses the blocks of one frame. @throws KontikiError SPDY_COMPRESSION, after which nothing can be read. */
   inflate(input: Uint8Array, bytesMax: number): Uint8Array {
     const stream = this.#stream;
     stream.input = input;

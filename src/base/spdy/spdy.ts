@@ -7,7 +7,7 @@
  * resetting the stream.
  * Read next: frames.ts (the bytes, compression).
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import {
   encodeSpdyFrame,
   SPDY_RESET_STATUS,
@@ -15,7 +15,7 @@ import {
   type SpdyFrame,
   SpdyFrameReader,
 } from './frames.ts';
-import { SpdyHeaderReader, type SpdyHeaders, SpdyHeaderWriter, spdyProtocolFault } from './header-block.ts';
+import { SpdyHeaderReader, type SpdyHeaders, SpdyHeaderWriter, spdyProtocolError } from './header-block.ts';
 import { SPDY_INITIAL_WINDOW_BYTES, SPDY_WINDOW_BYTES_MAX, SpdySendWindow } from './send-window.ts';
 import { type SpdyStream, SpdyStreamImpl } from './stream.ts';
 
@@ -197,7 +197,7 @@ export class SpdyConnectionImpl implements SpdyConnection {
       case 'windowUpdate':
         this.#limitWindows();
         if (frame.streamId !== 0) this.#streams.get(frame.streamId)?.window.widen(frame.delta);
-        else if (!this.#window.widen(frame.delta)) throw spdyProtocolFault('a window of more than 2^31 - 1 bytes');
+        else if (!this.#window.widen(frame.delta)) throw spdyProtocolError('a window of more than 2^31 - 1 bytes');
         break;
     }
   }
@@ -211,9 +211,9 @@ export class SpdyConnectionImpl implements SpdyConnection {
     // Decode the headers even if the stream is rejected, because all header blocks share one compression stream.
     const headers = this.#headerReader.read(frame.headers);
     const { streamId } = frame;
-    if (!this.#isTheirs(streamId)) throw spdyProtocolFault(`stream ${streamId} is not theirs to open`);
+    if (!this.#isTheirs(streamId)) throw spdyProtocolError(`stream ${streamId} is not theirs to open`);
     if (streamId <= this.#lastPeerId)
-      throw spdyProtocolFault(`stream ${streamId} comes after stream ${this.#lastPeerId}`);
+      throw spdyProtocolError(`stream ${streamId} comes after stream ${this.#lastPeerId}`);
     this.#lastPeerId = streamId;
     if (this.#streams.size >= SPDY_STREAMS_MAX) {
       this.send({ type: 'rstStream', streamId, status: SPDY_RESET_STATUS.refusedStream });
@@ -258,7 +258,7 @@ export class SpdyConnectionImpl implements SpdyConnection {
 
   #changeStreamWindows(bytes: number | undefined): void {
     if (bytes === undefined) return;
-    if (bytes > SPDY_WINDOW_BYTES_MAX) throw spdyProtocolFault(`a first window of ${bytes} bytes`);
+    if (bytes > SPDY_WINDOW_BYTES_MAX) throw spdyProtocolError(`a first window of ${bytes} bytes`);
     const difference = bytes - this.#streamWindowBytes;
     this.#streamWindowBytes = bytes;
     if (!this.#window.isLimited) this.#limitWindows();

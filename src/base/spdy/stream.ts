@@ -1,5 +1,5 @@
 /** One stream of a SPDY connection: its unread data, the state of both directions, and its window. */
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { SPDY_DATA_BYTES_MAX, SPDY_RESET_STATUS, type SpdyFrame } from './frames.ts';
 import type { SpdyHeaders } from './header-block.ts';
 import { SPDY_INITIAL_WINDOW_BYTES, SpdySendWindow } from './send-window.ts';
@@ -22,9 +22,9 @@ export interface SpdyStream {
   readonly id: number;
   /** The headers of the stream's SYN_STREAM frame, with names in lower case. */
   readonly headers: SpdyHeaders;
-  /** The next chunk; undefined when the other side has ended. One reader at a time. @throws Fault SPDY_CLOSED. */
+  /** The next chunk; undefined when the other side has ended. One reader at a time. @throws KontikiError SPDY_CLOSED. */
   read(): Promise<Uint8Array | undefined>;
-  /** Resolves when the window and the transport have taken the data. @throws Fault SPDY_CLOSED. */
+  /** Resolves when the window and the transport have taken the data. @throws KontikiError SPDY_CLOSED. */
   write(chunk: Uint8Array): Promise<void>;
   /** Ends the sending direction. */
   end(): void;
@@ -36,7 +36,7 @@ export interface SpdyStream {
 
 interface Reader {
   resolve: (chunk: Uint8Array | undefined) => void;
-  reject: (error: Fault) => void;
+  reject: (error: KontikiError) => void;
 }
 
 /** The implementation of `SpdyStream`, with additional methods that its connection calls. */
@@ -51,7 +51,7 @@ export class SpdyStreamImpl implements SpdyStream {
   #owedCredit = 0;
   #ended = false;
   #otherEnded = false;
-  #failure: Fault | undefined;
+  #failure: KontikiError | undefined;
   #closed = false;
   #reader: Reader | undefined;
 
@@ -131,7 +131,7 @@ export class SpdyStreamImpl implements SpdyStream {
 
   fail(reason: string): void {
     if (this.#failure !== undefined || this.#closed) return;
-    this.#failure = new Fault('SPDY_CLOSED', reason, 'never');
+    this.#failure = new KontikiError('SPDY_CLOSED', reason, 'never');
     if (!this.#connection.keepsUnread) this.#drop();
     this.#reader?.reject(this.#failure);
     this.#reader = undefined;

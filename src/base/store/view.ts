@@ -23,7 +23,7 @@ export interface StoreReader {
   /**
    * Waits until the local state meets the requested freshness and returns a view, which the caller reads synchronously
    * in the same event-loop turn.
-   * Faults: REPLICA_NO_LEADER, REPLICA_FUTURE_REVISION, REPLICA_NOT_READY (installing a snapshot or lagging too far).
+   * @throws REPLICA_NO_LEADER, REPLICA_FUTURE_REVISION, REPLICA_NOT_READY (installing a snapshot or lagging too far).
    */
   confirm(freshness: ReadFreshness, options: { deadlineMs: number }): Promise<StoreView>;
   /** Returns the local view immediately, with no guarantee of freshness. */
@@ -87,7 +87,8 @@ export interface StoreWatch {
 }
 
 /**
- * A synchronous view of one replica's applied state. Faults: STORE_COMPACTED (the revision has been compacted; no newer
+ * A synchronous view of one replica's applied state.
+ * @throws STORE_COMPACTED (the revision has been compacted; no newer
  * data is returned in its place), STORE_FUTURE_REVISION, STORE_WATCH_OVERFLOW (a watcher is too slow for its bounded
  * queue; `next` rejects).
  */

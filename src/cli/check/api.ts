@@ -1,7 +1,7 @@
 /**
  * The Kubernetes API client of `kontiki check`. It acts as the administrator and uses the first server that responds.
  */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { readAllWebSocketMessages } from '#src/drivers/http/web-socket-client.ts';
 import { nodesByReachability, readAdminCredentials } from '#src/local/admin.ts';
@@ -16,7 +16,7 @@ const SHARED_MS = 150;
 const STDOUT = 1;
 const STATUS = 3;
 
-/** The API client of `kontiki check`. Faults of all methods: HTTP_*, CLI_NOT_FOUND, CLI_EXISTS, CLI_REFUSED. */
+/** The API client of `kontiki check`. All methods throw HTTP_*, CLI_NOT_FOUND, CLI_EXISTS, CLI_REFUSED. */
 export interface AdminApiClient {
   text(method: string, path: string, body?: unknown): Promise<string>;
   get<T>(path: string): Promise<T>;
@@ -44,7 +44,8 @@ export async function openAdminApiClient(layout: ClusterFileLayout, shape: Clust
     try {
       return await send(nodeApiUrl(servers[used] as TopologyNode));
     } catch (error) {
-      if (isFault(error, 'HTTP_UNREACHABLE') || isFault(error, 'HTTP_TIMEOUT')) current = (used + 1) % servers.length;
+      if (isKontikiError(error, 'HTTP_UNREACHABLE') || isKontikiError(error, 'HTTP_TIMEOUT'))
+        current = (used + 1) % servers.length;
       throw error;
     } finally {
       const next = waiting.shift();
@@ -69,7 +70,7 @@ export async function openAdminApiClient(layout: ClusterFileLayout, shape: Clust
     const said = new TextDecoder().decode(answer.body);
     if (answer.status < 300) return said;
     const code = answer.status === 404 ? 'CLI_NOT_FOUND' : answer.status === 409 ? 'CLI_EXISTS' : 'CLI_REFUSED';
-    throw new Fault(code, messageIn(said) ?? `status ${answer.status}`, 'later');
+    throw new KontikiError(code, messageIn(said) ?? `status ${answer.status}`, 'later');
   }
 
   const get = async <T>(path: string): Promise<T> => JSON.parse(await text('GET', path)) as T;
@@ -102,7 +103,7 @@ export async function openAdminApiClient(layout: ClusterFileLayout, shape: Clust
         Buffer.concat(messages.filter(([first]) => first === wanted).map((one) => one.subarray(1))).toString();
       const status = channel(STATUS);
       if (status.includes('"Success"')) return channel(STDOUT);
-      throw new Fault('CLI_REFUSED', messageIn(status) ?? 'the session ended without an exit code', 'later');
+      throw new KontikiError('CLI_REFUSED', messageIn(status) ?? 'the session ended without an exit code', 'later');
     },
   };
 }

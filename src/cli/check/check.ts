@@ -43,8 +43,8 @@ export interface ClusterCheckOptions {
 }
 
 /**
- * Runs all tests and returns the report. Faults: those of `AdminApiClient`, if the cluster rejects the first requests; no objects
- * are left behind in that case.
+ * Runs all tests and returns the report.
+ * @throws those of `AdminApiClient`, if the cluster rejects the first requests; no objects are left behind in that case.
  */
 export async function checkCluster(
   api: AdminApiClient,

@@ -2,8 +2,8 @@
 import { hostname } from 'node:os';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { isFault } from '#src/base/fault.ts';
-import { requestFailureReason } from '#src/base/http-faults.ts';
+import { isKontikiError } from '#src/base/errors.ts';
+import { requestFailureReason } from '#src/base/http-errors.ts';
 import type { AdminApiClient } from './api.ts';
 import { createClusterCheckObject, retryUntilDeadline, type ClusterCheckRun } from './run.ts';
 
@@ -73,7 +73,8 @@ export async function removeClusterCheckNamespace(
       const isThere = await api.text(isDeleted ? 'GET' : 'DELETE', `${NAMESPACES}/${name}`).then(
         () => true,
         (error: unknown) => {
-          if (isFault(error, 'CLI_NOT_FOUND') || isFault(error, 'CLI_EXISTS')) return error.code === 'CLI_EXISTS';
+          if (isKontikiError(error, 'CLI_NOT_FOUND') || isKontikiError(error, 'CLI_EXISTS'))
+            return error.code === 'CLI_EXISTS';
           throw error;
         },
       );

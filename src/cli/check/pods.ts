@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
-import { requestFailureReason } from '#src/base/http-faults.ts';
+import { requestFailureReason } from '#src/base/http-errors.ts';
 import { DEMO_IMAGE } from '#src/base/demo-image.ts';
 import type { CauseChainExplanation } from '#src/health/why/read-objects.ts';
 import {

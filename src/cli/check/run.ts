@@ -1,7 +1,7 @@
 /** One run of `kontiki check`: its namespace, its deadline, and how its tests wait and create objects. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isFault } from '#src/base/fault.ts';
-import { requestFailureReason } from '#src/base/http-faults.ts';
+import { isKontikiError } from '#src/base/errors.ts';
+import { requestFailureReason } from '#src/base/http-errors.ts';
 import type { AdminApiClient } from './api.ts';
 import { type ClusterCheckResult, failedCheckResult, PASSED_CHECK_RESULT } from './results.ts';
 
@@ -90,7 +90,7 @@ export async function createClusterCheckObject<T>(
     try {
       return JSON.parse(await run.api.text('POST', path, object)) as T;
     } catch (error) {
-      if (!isFault(error, 'CLI_EXISTS')) throw error;
+      if (!isKontikiError(error, 'CLI_EXISTS')) throw error;
       return await run.api.get<T>(`${path}/${object.metadata.name}`);
     }
   });

@@ -2,7 +2,7 @@
 import { FAULT_DIRECTIONS, type FaultRequest, parseFaultRequest } from '#src/base/fault-request.ts';
 import { FAULT_OPTIONS, faultKindsWith } from '#src/base/fault-table.ts';
 import { NODE_TARGET_FORMS, POD_TARGET_FORMS } from '#src/base/fault-targets.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { formatPodFaultEffect } from '#src/base/pod-faults.ts';
 import { InvalidFieldError } from '#src/base/validators.ts';
 import { listLiveKeepers, wakeKeeper } from '#src/drivers/node-faults/keeper-files.ts';
@@ -76,7 +76,7 @@ export async function faultCommand(args: string[]): Promise<number> {
     return effects.some(({ acted }) => acted) ? 0 : DID_NOT_ACT;
   } catch (error) {
     const { code = 'POD_FAULT_FAILED', message } = error as NodeJS.ErrnoException;
-    throw new Fault(code, message, 'never', error);
+    throw new KontikiError(code, message, 'never', error);
   }
 }
 
@@ -98,7 +98,7 @@ function parseArguments(fault: object): FaultRequest {
   try {
     return parseFaultRequest(fault);
   } catch (error) {
-    if (!isFault(error) || !(error.cause instanceof InvalidFieldError)) throw error;
+    if (!isKontikiError(error) || !(error.cause instanceof InvalidFieldError)) throw error;
     const { field, detail } = error.cause;
     throw new UsageError(`${field in FLAGS ? `--${field}` : field.toUpperCase()} ${detail}`);
   }

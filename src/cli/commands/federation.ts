@@ -24,7 +24,7 @@ import { parseValiditySeconds } from './access/token.ts';
 import { FederationRelay } from '#src/federation/relay/relay.ts';
 import { connectToParent } from '#src/drivers/confinement/channel.ts';
 import { startIdleGc } from '#src/host/idle-gc.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 
 const TIMEOUT_MS = 60_000;
 /** The age above which the federation state is reported as stale. A leader election takes less time. */
@@ -229,7 +229,7 @@ function flagsOf(task: Exclude<(typeof TASKS)[number], 'witness'>, args: string[
   return readFlags(args, ...tables[task]);
 }
 
-/** Reads the flags that give a cluster's name, location, labels and address. Faults: UsageError. */
+/** Reads the flags that give a cluster's name, location, labels and address. @throws UsageError. */
 function placeOf({ values }: ParsedFlags): Record<string, unknown> {
   const { as, region, zone, labels, address } = values;
   const pairs = typeof labels === 'string' ? labels.split(',').map((pair) => pair.split('=')) : undefined;

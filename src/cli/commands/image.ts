@@ -1,7 +1,7 @@
 /** `kontiki image ls|load|push|rm`: manages images on all nodes without a registry. */
 import { createReadStream, existsSync, statSync } from 'node:fs';
-import { Fault, isFault } from '#src/base/fault.ts';
-import { requestFailureReason } from '#src/base/http-faults.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
+import { requestFailureReason } from '#src/base/http-errors.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { fetchHttpStreamed } from '#src/drivers/http/client.ts';
@@ -125,7 +125,11 @@ async function load(args: string[]): Promise<number> {
   if (file === '-' && process.stdin.isTTY)
     throw new UsageError("'-' reads an archive from a pipe: docker save IMAGE | kontiki image load -");
   if (file !== '-' && (!existsSync(file) || statSync(file).isDirectory()))
-    throw new Fault('CLI_NO_FILE', `there is no file ${file}; \`docker save -o ${file} IMAGE\` writes one`, 'never');
+    throw new KontikiError(
+      'CLI_NO_FILE',
+      `there is no file ${file}; \`docker save -o ${file} IMAGE\` writes one`,
+      'never',
+    );
   const { send, namespace } = await connect(flags, 'create');
   const name = flags.values['name'] as string | undefined;
   const source = file === '-' ? process.stdin : createReadStream(file);
@@ -162,7 +166,7 @@ function pathWith(query: Record<string, string | undefined>): string {
 interface Connection {
   /** The namespace that the request applies to, or undefined for the whole cluster. */
   namespace: string | undefined;
-  /** Sends a request and returns the parsed response. Faults: CLI_REFUSED, CLI_NO_ANSWER. */
+  /** Sends a request and returns the parsed response. @throws CLI_REFUSED, CLI_NO_ANSWER. */
   send: (request: LongRunningApiRequest) => Promise<unknown>;
 }
 
@@ -186,7 +190,7 @@ async function connect(flags: ParsedFlags, verb?: string): Promise<Connection> {
     return { namespace: undefined, send };
   if (await isAllowed(user, verb, usual)) return { namespace: usual, send };
   const binding = `kubectl -n ${usual} create rolebinding NAME --clusterrole=kontiki:image-loader --user=USER`;
-  throw new Fault(
+  throw new KontikiError(
     'CLI_REFUSED',
     `you may not ${verb} images in the namespace ${usual}; an administrator allows it with: ${binding}`,
     'never',
@@ -211,10 +215,10 @@ async function answerOf(opened: Promise<HttpStreamingResponse>, who: string): Pr
     answer.cancel();
     const said = JSON.parse(Buffer.concat(parts).toString()) as { message?: string };
     if (answer.status === 200) return said;
-    throw new Fault('CLI_REFUSED', said.message ?? `status ${answer.status}`, 'never');
+    throw new KontikiError('CLI_REFUSED', said.message ?? `status ${answer.status}`, 'never');
   } catch (error) {
-    if (isFault(error, 'CLI_REFUSED')) throw error;
-    throw new Fault('CLI_NO_ANSWER', `no answer from ${who}: ${requestFailureReason(error)}`, 'later', error);
+    if (isKontikiError(error, 'CLI_REFUSED')) throw error;
+    throw new KontikiError('CLI_NO_ANSWER', `no answer from ${who}: ${requestFailureReason(error)}`, 'later', error);
   }
 }
 

@@ -7,7 +7,7 @@ import { X509Certificate } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { KubeObject } from '#src/api/object.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { ANNOTATION_TYPES } from '#src/network/ingress/annotation-values.ts';
@@ -80,7 +80,7 @@ export async function migrateCommand([given, ...rest]: string[]): Promise<number
     return await check(flags);
   } catch (error) {
     // A file that cannot be read must not look like a site that is down.
-    if (!isFault(error, 'CLI_BAD_EXPORT') && !isFault(error, 'CLI_NO_KUBECONFIG')) throw error;
+    if (!isKontikiError(error, 'CLI_BAD_EXPORT') && !isKontikiError(error, 'CLI_NO_KUBECONFIG')) throw error;
     console.error(`kontiki migrate: ${error.message} (${error.code})`);
     return EXIT.badInput;
   }
@@ -167,7 +167,7 @@ function adviceFor(objects: readonly KubeObject[], report: MigrationReport, opti
   ];
 }
 
-/** Returns the lines that say what to do with the files. Faults: CLI_BAD_EXPORT. */
+/** Returns the lines that say what to do with the files. @throws CLI_BAD_EXPORT. */
 async function writePlan(
   folder: string,
   objects: readonly KubeObject[],

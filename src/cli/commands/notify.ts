@@ -1,7 +1,7 @@
 /** `kontiki notify add|list|test|remove|silence|delay|name`: sets who is told about lasting problems. */
 import { readFileSync } from 'node:fs';
 import { sumDurationMs } from '#src/base/durations.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { NotificationsView, ReceiverView } from '#src/dashboard/answers.ts';
 import { RECEIVER_TYPES } from '#src/telemetry/notify/services/receivers.ts';
 import { formatTextTable } from '../help.ts';

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { appendFileSync, copyFileSync, existsSync, mkdirSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { INSTALL_ROOT_DIRECTORY } from '#src/host/dashboard-files.ts';
 import { findBrowserOpener } from '../open-in-browser.ts';
 import { type FlagTable, readFlags, readTextFlag, UsageError } from '../usage.ts';
@@ -22,7 +22,8 @@ export function playgroundCommand(args: string[]): number {
   if (existsSync(PACKED)) copyFileSync(PACKED, file);
   else {
     const { status, stderr } = spawnSync(process.execPath, [BUILDER, file], { encoding: 'utf8' });
-    if (status !== 0) throw new Fault('DASHBOARD_UNBUILT', `the playground could not be built: ${stderr}`, 'never');
+    if (status !== 0)
+      throw new KontikiError('DASHBOARD_UNBUILT', `the playground could not be built: ${stderr}`, 'never');
   }
   const open = flags.values['print'] === true ? undefined : findBrowserOpener();
   console.log(

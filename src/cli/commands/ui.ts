@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { nodesByReachability, requestWithFailover } from '#src/local/admin.ts';
 import { fallbackKubeconfigPaths } from '../local/chosen-cluster.ts';
 import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '#src/local/layout.ts';
@@ -63,14 +63,14 @@ async function loginTo(data: string): Promise<Login> {
   const { token } = (await requestWithFailover(layout, shape, LOGIN)) as { token: string };
   // Prefer the port that all nodes of this machine share, because it keeps working when one node stops.
   const [node] = shape.sharedPort === 0 ? await nodesByReachability(layout, shape) : [{ apiPort: shape.sharedPort }];
-  if (node === undefined) throw new Fault('CLI_NO_ANSWER', 'no node answers', 'later');
+  if (node === undefined) throw new KontikiError('CLI_NO_ANSWER', 'no node answers', 'later');
   return { server: nodeApiUrl({ name: '', peerPort: 0, ...node }), token };
 }
 
 async function loginAs(kubeconfig: string[]): Promise<Login> {
   const user = openKubeconfig(...kubeconfig);
   if (user.hasToken)
-    throw new Fault('CLI_TOKEN', `this user has a token: open ${user.server}/ui/ and sign in with it`, 'never');
+    throw new KontikiError('CLI_TOKEN', `this user has a token: open ${user.server}/ui/ and sign in with it`, 'never');
   const { token } = (await user.post(LOGIN.path)) as { token: string };
   return { server: user.server, token };
 }

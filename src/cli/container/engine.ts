@@ -27,7 +27,7 @@ export interface ContainerEngineInfo {
   SecurityOptions?: string[] | null;
 }
 
-/** Connects to the container engine and detects its properties. Faults: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION. */
+/** Connects to the container engine and detects its properties. @throws RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION. */
 export async function connectToContainerEngine(): Promise<InspectedContainerEngine> {
   const address = resolveDockerEngineAddress();
   const engine = { ...connectDockerEngine(address), isRequired: true };

@@ -1,6 +1,6 @@
 /** Runs programs in a container, and copies files into it and out of it. */
 import { Readable } from 'node:stream';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ExecSession } from '#src/base/ports/runtime.ts';
 import { callDockerEngine, type DockerEngine } from '#src/drivers/docker/engine.ts';
 import { startDockerExec } from '#src/drivers/docker/sessions.ts';
@@ -44,8 +44,8 @@ export async function startProgramInContainer(
 }
 
 /**
- * Runs a program in a container and returns its standard output. Faults: CLI_CONTAINER with the last lines of its error
- * output, if the program fails.
+ * Runs a program in a container and returns its standard output.
+ * @throws CLI_CONTAINER with the last lines of its error output, if the program fails.
  */
 export async function execAndCaptureOutput(
   engine: DockerEngine,
@@ -59,7 +59,7 @@ export async function execAndCaptureOutput(
   if (exitCode === 0) return Buffer.concat(output.stdout);
   const said = Buffer.concat(output.stderr.length > 0 ? output.stderr : output.stdout).toString();
   const last = said.trim().split('\n').slice(-ERROR_LINES).join('; ');
-  throw new Fault('CLI_CONTAINER', `${program.command[0]} exited with code ${exitCode}: ${last}`, 'later');
+  throw new KontikiError('CLI_CONTAINER', `${program.command[0]} exited with code ${exitCode}: ${last}`, 'later');
 }
 
 /** Copies files into a container, which need not be running. The engine creates missing parent directories. */

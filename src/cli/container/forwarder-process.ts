@@ -9,7 +9,7 @@ import { createServer, type Server } from 'node:net';
 import { posix } from 'node:path';
 import { PassThrough, Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import { clusterFileLayoutOf, readNodeContainerInfo } from '#src/local/layout.ts';
 import { connectToContainerEngine } from './engine.ts';

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { type ClusterFileLayout, readNodeContainerInfo } from '#src/local/layout.ts';
 import { isPortListening } from '#src/local/preflight.ts';
 import { claimCompileCacheDirectory } from '#src/host/compile-cache.js';
@@ -16,7 +16,7 @@ const END_MS = 10_000;
 const isForwarding = (layout: ClusterFileLayout): Promise<boolean> =>
   isPortListening('127.0.0.1', readNodeContainerInfo(layout).shape.sharedPort);
 
-/** Starts the forwarder unless it is running. The container must be running. Faults: CLI_FORWARDER. */
+/** Starts the forwarder unless it is running. The container must be running. @throws CLI_FORWARDER. */
 export async function ensurePortForwarder(layout: ClusterFileLayout): Promise<void> {
   if (await isForwarding(layout)) return;
   const log = openSync(layout.log(NAME), 'w', 0o600);
@@ -36,7 +36,7 @@ export async function ensurePortForwarder(layout: ClusterFileLayout): Promise<vo
   child.unref();
   if (isReady) return;
   const why = readNodeLogTail(layout, NAME, 1) || `it did not start within ${START_MS / 1000} s`;
-  throw new Fault('CLI_FORWARDER', `the cluster's ports cannot be forwarded to this machine: ${why}`, 'later');
+  throw new KontikiError('CLI_FORWARDER', `the cluster's ports cannot be forwarded to this machine: ${why}`, 'later');
 }
 
 /** Waits for the forwarder to exit, which it does by itself after the container stops. */

@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { awaitDockerStream, callDockerEngine, callDockerOrDefault } from '#src/drivers/docker/engine.ts';
 import { DOCKER_LOCK_HOLD_MS_MAX } from '#src/drivers/docker/engine-lock.ts';
 import { drainProgressStream, pullImage } from '#src/drivers/docker/pull.ts';
@@ -41,8 +41,8 @@ interface Base {
 export interface NodeContainerImage {
   name: string;
   /**
-   * Builds the image unless the engine already has it. `say` receives a progress message before each slow step. Faults:
-   * CLI_NO_IMAGE, RUNTIME_*.
+   * Builds the image unless the engine already has it. `say` receives a progress message before each slow step.
+   * @throws CLI_NO_IMAGE, RUNTIME_*.
    */
   ensure(say: (doing: string) => void): Promise<void>;
 }
@@ -127,7 +127,7 @@ function publicBase(engine: InspectedContainerEngine, why: string): Base {
         process.platform === 'linux'
           ? "; or install the network tools ('apt install iproute2 nftables util-linux'), which needs no image; or start a limited cluster with --nodes-in machine"
           : '';
-      throw new Fault('CLI_NO_IMAGE', `${message}; check the engine's connection${instead}`, 'later', error);
+      throw new KontikiError('CLI_NO_IMAGE', `${message}; check the engine's connection${instead}`, 'later', error);
     }
   }
   return { image, doing: `${PUBLIC_BASE}, which is downloaded once, since this machine ${why}`, make };

@@ -8,7 +8,7 @@
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { basename, join, posix } from 'node:path';
 import { stringify } from 'yaml';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import { type TarEntry, tarEntriesOfTree } from '#src/drivers/engines/tar.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
@@ -42,7 +42,7 @@ export async function discardInterruptedMove(layout: ClusterFileLayout): Promise
   rmSync(layout.containerFile);
 }
 
-/** Faults: CLI_NOT_WHOLE, DISK_LOCKED, and those of `startClusterInContainer`. */
+/** @throws CLI_NOT_WHOLE, DISK_LOCKED, and those of `startClusterInContainer`. */
 export async function moveClusterIntoContainer(start: NodeContainerStartOptions): Promise<NodeContainerStartResult> {
   const { layout } = start;
   const shape: ClusterTopology = { ...start.shape, runtime: 'docker' };
@@ -83,7 +83,7 @@ async function readNewestState(opened: readonly OpenedDataDirectory[], shape: Cl
     2 * whole.filter(({ directory }) => members.includes(directory.place.nodeId)).length > members.length;
   if (newest === undefined || !hasMajorityOf(voters) || (votersOutgoing.length > 0 && !hasMajorityOf(votersOutgoing))) {
     const message = `the cluster cannot move into a container, because no majority of its voters has an intact log here; ${STAY}`;
-    throw new Fault('CLI_NOT_WHOLE', message, 'never');
+    throw new KontikiError('CLI_NOT_WHOLE', message, 'never');
   }
   const store = await replayLogIntoStore(newest.directory, newest.log);
   const { name, apiPort: port, peerPort } = shape.nodes[0]!;

@@ -8,7 +8,7 @@
 import { posix } from 'node:path';
 import { getCACertificates } from 'node:tls';
 import type { ContainerCreateOptions, MountSettings } from 'dockerode';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { callDockerEngine, callDockerOrDefault, dockerErrorStatus } from '#src/drivers/docker/engine.ts';
 import { hasCapSysResource, RUNTIME_DRIVER_LABELS } from '#src/drivers/engines/security.ts';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
@@ -78,7 +78,7 @@ export async function createClusterDataVolume(
   await callDockerEngine(engine, `volume ${name}`, engine.calls.createVolume(volume));
 }
 
-/** Looks up the cluster's volume and returns the description of its container. Faults: CLI_NO_VOLUME. */
+/** Looks up the cluster's volume and returns the description of its container. @throws CLI_NO_VOLUME. */
 export async function findNodeContainer(
   engine: InspectedContainerEngine,
   layout: ClusterFileLayout,
@@ -94,7 +94,7 @@ export async function findNodeContainer(
       ? "it was removed; 'kontiki up --fresh' creates a new cluster"
       : `the cluster was created on ${firstEngine}; select that engine with 'docker context use' or DOCKER_HOST, or delete ${layout.directory} if it is gone`;
   const message = `the engine at ${engine.where} has no volume ${name}, which holds the data of this cluster`;
-  throw new Fault('CLI_NO_VOLUME', `${message}: ${remedy}`, 'never');
+  throw new KontikiError('CLI_NO_VOLUME', `${message}: ${remedy}`, 'never');
 }
 
 function podPortsOf({ sharedPort }: ClusterTopology): number[] {
@@ -132,7 +132,7 @@ export async function startNodeContainer(container: NodeContainer, image: string
  * that another command is starting the same container.
  */
 const isRefusal = (error: unknown): boolean =>
-  isFault(error, 'RUNTIME_REFUSED') && dockerErrorStatus(error.cause) !== 409;
+  isKontikiError(error, 'RUNTIME_REFUSED') && dockerErrorStatus(error.cause) !== 409;
 
 async function startWithMostRights(
   container: NodeContainer,

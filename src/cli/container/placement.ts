@@ -1,5 +1,5 @@
 /** Decides whether the nodes of a new local cluster run on this machine or in a container. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ClusterTopology } from '#src/local/layout.ts';
 import { detectContainerEngine } from '#src/local/preflight.ts';
 import { UsageError } from '../usage.ts';
@@ -33,7 +33,7 @@ const THIS_MACHINE: HostCapabilityChecks = {
   },
 };
 
-/** Decides whether the nodes run on the host or in a container. Faults: CLI_NO_ENGINE, UsageError. */
+/** Decides whether the nodes run on the host or in a container. @throws CLI_NO_ENGINE, UsageError. */
 export async function chooseNodeHostingMode(
   wanted: NodeHostingMode,
   runtime: ClusterTopology['runtime'],
@@ -53,12 +53,12 @@ export async function chooseNodeHostingMode(
   const message = machine.isLinux
     ? "--nodes-in container needs a Docker engine, and none answers this user; 'docker version' shows why"
     : "nodes need Linux, so here they run in a container, and no Docker engine answers; install and start Docker Desktop or Colima ('brew install colima docker', then 'colima start'). 'kontiki sim' and 'kontiki lab' need no engine";
-  throw new Fault('CLI_NO_ENGINE', message, 'never');
+  throw new KontikiError('CLI_NO_ENGINE', message, 'never');
 }
 
-/** Checks that this machine runs Linux. Faults: CLI_NOT_LINUX. */
+/** Checks that this machine runs Linux. @throws CLI_NOT_LINUX. */
 export function requireLinux(what: string, { isLinux }: Pick<HostCapabilityChecks, 'isLinux'> = THIS_MACHINE): void {
   if (isLinux) return;
   const remedy = "on this system 'kontiki up' runs a local cluster in a container";
-  throw new Fault('CLI_NOT_LINUX', `${what} needs Linux; ${remedy}`, 'never');
+  throw new KontikiError('CLI_NOT_LINUX', `${what} needs Linux; ${remedy}`, 'never');
 }

@@ -13,7 +13,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { NODES, PODS, type ResourceRef, SERVICES } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';

@@ -8,7 +8,7 @@ import { Socket as UdpSocket } from 'node:dgram';
 import { readlinkSync } from 'node:fs';
 import { connect, type Server } from 'node:net';
 import { pipeline } from 'node:stream';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { openSocketFlow, relayDatagrams } from './datagram-flows.ts';
 import type { PortForward } from './port-forward.ts';
 

@@ -50,8 +50,8 @@ function command(name: string, module: URL): TarEntry {
 }
 
 /**
- * Builds the generated files that a package ships with but a checkout must produce from its sources. Faults:
- * DASHBOARD_UNBUILT.
+ * Builds the generated files that a package ships with but a checkout must produce from its sources.
+ * @throws DASHBOARD_UNBUILT.
  */
 export async function generatedFileTarEntries(): Promise<TarEntry[]> {
   if (!isCheckout()) return [];

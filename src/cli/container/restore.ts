@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, posix } from 'node:path';
 import { createBackupDecryptor } from '#src/backups/format/encrypted-values.ts';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { tarEntriesOfTree } from '#src/drivers/engines/tar.ts';
@@ -19,7 +19,7 @@ import { type NodeContainerStartOptions, startClusterInContainer } from './up.ts
 
 /**
  * Starts the cluster, and returns the signal that Ctrl-C aborts from now on. `seed` gives a new one its first data.
- * Faults: RESTORE_FAILED, and those of `startClusterInContainer`.
+ * @throws RESTORE_FAILED, and those of `startClusterInContainer`.
  */
 export async function startRestoredClusterInContainer(
   layout: ClusterFileLayout,
@@ -34,7 +34,7 @@ export async function startRestoredClusterInContainer(
     checkPorts: () => requireClusterPortsFree(portsOfStoppedNodes(layout, shape), { shape, isNew }),
   });
   if ('signal' in started) return started.signal;
-  throw new Fault('RESTORE_FAILED', 'the nodes did not start; fix that, and repeat the command', 'later');
+  throw new KontikiError('RESTORE_FAILED', 'the nodes did not start; fix that, and repeat the command', 'later');
 }
 
 /** Builds the first node's data on this computer, and copies it into the container as a cluster that has run before. */

@@ -18,7 +18,7 @@ import {
 import { connect, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { Duplex, type Readable, type Writable } from 'node:stream';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { type DatagramFlow, type DatagramFlowEvents, openSocketFlow, openStreamFlow } from './datagram-flows.ts';
 import { forwardPrivilegedPort, type NetworkNamespaceOwner } from './privileged-port.ts';
 import type { PortForward, SocketAddress } from './port-forward.ts';

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync, rmSync } from 'node:fs';
 import { posix } from 'node:path';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { callDockerOrDefault } from '#src/drivers/docker/engine.ts';
 import {
   isNonEmptyFile,
@@ -59,8 +59,8 @@ export type NodeContainerStartResult =
   { exitCode: number } | RunningCluster;
 
 /**
- * Starts the nodes' container and the cluster in it. Faults: CLI_STARTING, CLI_NO_IMAGE, CLI_NO_VOLUME, CLI_FORWARDER,
- * RUNTIME_*.
+ * Starts the nodes' container and the cluster in it.
+ * @throws CLI_STARTING, CLI_NO_IMAGE, CLI_NO_VOLUME, CLI_FORWARDER, RUNTIME_*.
  */
 export async function startClusterInContainer(start: NodeContainerStartOptions): Promise<NodeContainerStartResult> {
   const { layout, flags } = start;
@@ -110,8 +110,8 @@ export async function startClusterInContainer(start: NodeContainerStartOptions):
 }
 
 /**
- * Builds the nodes' image in advance, so that `up --fresh` deletes nothing until the image exists. Faults:
- * CLI_NO_IMAGE, RUNTIME_*.
+ * Builds the nodes' image in advance, so that `up --fresh` deletes nothing until the image exists.
+ * @throws CLI_NO_IMAGE, RUNTIME_*.
  */
 export async function buildNodeContainerImage(): Promise<void> {
   await nodeContainerImage(await connectToContainerEngine()).ensure((doing) => printStatusLine(' ', 'image', doing));
@@ -129,7 +129,7 @@ async function createCluster(
   await createGitIgnoredDirectory(layout.directory);
   if (!(await writeFileIfAbsent(layout.containerFile, `${JSON.stringify(record, null, 2)}\n`))) {
     const message = `another 'kontiki up' has just started a cluster in ${layout.directory}; wait for that one`;
-    throw new Fault('CLI_STARTING', message, 'later');
+    throw new KontikiError('CLI_STARTING', message, 'later');
   }
   await createClusterDataVolume(engine, record.name, layout);
 }
@@ -230,6 +230,6 @@ export async function removeContainerizedCluster(layout: ClusterFileLayout): Pro
   } catch (error) {
     // If the user has switched container engines, the cluster may still run on the old engine, and this directory is
     // the only record of it.
-    if (!isFault(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
+    if (!isKontikiError(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
   }
 }

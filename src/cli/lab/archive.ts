@@ -9,7 +9,7 @@ import { arch, availableParallelism, cpus, release, tmpdir, totalmem, type } fro
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { extract } from 'tar-stream';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { buildTarArchive, type TarEntry } from '#src/drivers/engines/tar.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
@@ -177,8 +177,8 @@ export async function labVerifyCommand(args: string[]): Promise<number> {
 }
 
 /**
- * Unpacks an archive into a map from path to content. Faults: UsageError if the file is not an archive, is too large,
- * or has entries outside its folder.
+ * Unpacks an archive into a map from path to content.
+ * @throws UsageError if the file is not an archive, is too large, or has entries outside its folder.
  */
 async function unpacked(path: string): Promise<Map<string, Uint8Array>> {
   const files = new Map<string, Uint8Array>();

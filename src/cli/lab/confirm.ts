@@ -6,7 +6,7 @@ import { planConfirmation, type SearchFindingFacts } from '#src/lab/exhaustive/c
 import { runControllerTrial } from '#src/lab/controllers/controllers.ts';
 import { judgeControllerTrial } from '#src/lab/controllers/evidence.ts';
 import type { ControllerExperiment, ControllerVariant } from '#src/lab/controllers/experiment.ts';
-import { RestlessClusterFault } from '#src/lab/controllers/run.ts';
+import { RestlessClusterError } from '#src/lab/controllers/run.ts';
 import { decideVerdict, type LabVerdict } from '#src/lab/verdict/verdict.ts';
 import { readExperimentFileText } from '#src/lab/real/file.ts';
 import { readSavedSimulationCase } from '#src/lab/real/simulation/saved-case.ts';
@@ -71,10 +71,10 @@ async function playOnCluster(
     const all = { ...invariants, ...trial.invariants };
     return await runControllerTrial({ ...trial, invariants: all, accept: [], prefers, stopsAtFinding: true });
   }).catch((error: unknown) => {
-    if (isShownByRestlessness && error instanceof RestlessClusterFault) return error;
+    if (isShownByRestlessness && error instanceof RestlessClusterError) return error;
     throw error;
   });
-  if (seen instanceof RestlessClusterFault) return confirmedBy(`${seen.changing} keeps changing without any fault`);
+  if (seen instanceof RestlessClusterError) return confirmedBy(`${seen.changing} keeps changing without any fault`);
   const log = `${readTextFlag(flags, 'data', '')}.log`;
   if (isCalm === true && errorWords !== undefined && existsSync(log) && readFileSync(log, 'utf8').includes(errorWords))
     return confirmedBy(`the operator logs that error without any fault: ${log}`);

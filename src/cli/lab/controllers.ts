@@ -6,7 +6,7 @@
 import { availableParallelism } from 'node:os';
 import { basename, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import { importUserModule } from '#src/drivers/user-modules.ts';
@@ -44,7 +44,7 @@ import { reportOfRun, VERDICT_FLAGS, VerdictWriter } from './verdict-writer.ts';
 const LINE_MS = 10_000;
 const DEFAULT_LANES_MAX = 8;
 
-/** Reads a controller experiment from its file. Faults: UsageError, LAB_FILE. */
+/** Reads a controller experiment from its file. @throws UsageError, LAB_FILE. */
 export function loadControllerExperiment(path: string, engine?: 'reconciler'): ControllerExperiment {
   return readControllerExperiment(
     path,
@@ -305,7 +305,7 @@ async function imported(path: string): Promise<Record<string, unknown>> {
   }
 }
 
-const wrongFile = (message: string): Fault => new Fault('LAB_FILE', message, 'never');
+const wrongFile = (message: string): KontikiError => new KontikiError('LAB_FILE', message, 'never');
 
 function progressOf(name: string): NonNullable<ControllerTrial['onRun']> {
   let toldMs = performance.now();

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { basename, extname, join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { formatTextTable } from '../help.ts';
 import { resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';

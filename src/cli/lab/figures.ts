@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { renderPdf, renderSvg } from '#src/lab/drawing.ts';
 import { buildFigureFiles } from '#src/lab/measurement/report.ts';

@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import type { ControllerFinding } from '#src/lab/controllers/controllers.ts';
@@ -43,7 +43,7 @@ export const saveFinding = (
   content: object,
 ): Promise<string> => writeFindingFile(`${findingPathOf(flags, words)}.json`, content);
 
-/** Returns `path`. Faults: UsageError. */
+/** Returns `path`. @throws UsageError. */
 export async function writeFindingFile(path: string, content: object): Promise<string> {
   const folder = dirname(path);
   await mkdir(folder, { recursive: true }).catch((error: unknown) => {
@@ -64,7 +64,7 @@ export function writeLabFindingFile(
 
 /**
  * Reads the file of a failure that a controller experiment found, or returns undefined if the file has another format.
- * Faults: UsageError.
+ * @throws UsageError.
  */
 export function readLabFindingFile(path: string): LabFindingFile | undefined {
   const file = readJsonObject(path) as Partial<LabFindingFile> | undefined;
@@ -86,7 +86,7 @@ export function readLabFindingFile(path: string): LabFindingFile | undefined {
   return { ...(file as LabFindingFile), experiment: relative('.', resolve(dirname(path), file.experiment!)) };
 }
 
-/** Returns undefined if the file holds no JSON object. Faults: UsageError. */
+/** Returns undefined if the file holds no JSON object. @throws UsageError. */
 export function readJsonObject(path: string): Record<string, unknown> | undefined {
   const text = readExperimentFileText(path);
   try {

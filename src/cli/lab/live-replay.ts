@@ -1,5 +1,5 @@
 /** `kontiki lab replay` for the finding of a reconciler that needs a live process. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import {
   booleanValidator,
   listValidator,

@@ -13,7 +13,7 @@ import { VerdictWriter } from './verdict-writer.ts';
 
 const TAKEN_FLAGS = ['json', 'junit', 'html', 'quiet', 'workers', 'data', 'port', 'target'];
 
-/** Returns the exit code, or undefined if `path` is no such finding. Faults: UsageError, LAB_FILE. */
+/** Returns the exit code, or undefined if `path` is no such finding. @throws UsageError, LAB_FILE. */
 export async function replayMeasurementFinding(
   path: string,
   flags: ParsedFlags,

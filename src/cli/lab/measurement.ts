@@ -30,7 +30,7 @@ import {
 } from '#src/lab/measurement/text.ts';
 import type { FindingGroup, LabVerdict } from '#src/lab/verdict/verdict.ts';
 import { waterfallTables } from '#src/lab/waterfall/figure.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { formatTextTable } from '../help.ts';
 import {
   readChoiceFlag,

@@ -1,5 +1,5 @@
 /** `kontiki lab replay` of a run that the playground has saved, as a file or a link. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { PlaygroundRun } from '#src/lab/playground/playground.ts';
 import {

@@ -1,5 +1,5 @@
 /** `kontiki lab replay`: plays any saved finding again. It fails if the finding shows, and passes only if the run was the same. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { enumValidator, objectValidator, stringValidator } from '#src/base/validators.ts';
 import { tellCounterexample } from '#src/lab/exhaustive/exhaustive.ts';

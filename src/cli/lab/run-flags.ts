@@ -128,7 +128,7 @@ export const REPLAY_FLAGS = {
   ...VERDICT_FLAGS,
 } as const;
 
-/** Refuses the named flags, which would have no effect. Faults: UsageError. */
+/** Refuses the named flags, which would have no effect. @throws UsageError. */
 export function refuseIdleFlags({ values }: ParsedFlags, names: readonly string[], why: string): void {
   const name = names.find((one) => values[one] !== undefined);
   if (name !== undefined) throw new UsageError(`--${name} ${why}`);

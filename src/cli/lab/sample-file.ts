@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { openSync, readSync, unlinkSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { assert, errorMessageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/errors.ts';
 import type { ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
 
 /** A measurement with fewer values needs no file. */

@@ -1,7 +1,7 @@
 /** The file from which `lab replay` plays a finding of a measurement or an application. It names the experiment, so a fix shows. */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import {
   enumValidator,
   integerRangeValidator,
@@ -44,7 +44,7 @@ const FINDING = objectValidator({
 export const writeRunFinding = (path: string, finding: SavedRunFinding): Promise<string> =>
   writeFindingFile(path, { format: FORMAT, ...finding, experiment: relative(dirname(path), finding.experiment) });
 
-/** Returns undefined if there is no file of this format. Faults: UsageError. */
+/** Returns undefined if there is no file of this format. @throws UsageError. */
 export function readRunFinding(path: string): SavedRunFinding | undefined {
   const text = existsSync(path) && statSync(path).isFile() ? readFileSync(path, 'utf8') : '';
   if (!text.includes(`"${FORMAT}"`)) return undefined;

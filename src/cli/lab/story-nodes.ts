@@ -1,7 +1,7 @@
 /** Gives each run of a story a new cluster of whole nodes: simulated ones, or processes of this machine. */
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { loadFreshModule, loadFreshModuleExport } from '#src/host/rules-module.ts';
 import { playStoryOnNodes, type StoryRunSetup } from '#src/lab/story/on-nodes.ts';
 import { storyNodesOnServers } from '#src/lab/story/real-nodes.ts';
@@ -50,7 +50,7 @@ async function playOnProcesses(setup: StoryRunSetup, { flags, port, signal }: Op
     // The accident also replaces a finding or an error, since it may have caused them.
     return await playStoryOnNodes(storyNodesOnServers(servers, setup.story), setup).finally(() => {
       const death = cluster.unprovokedDeath();
-      if (death !== undefined) throw new Fault('LAB_CLUSTER', death, 'later');
+      if (death !== undefined) throw new KontikiError('LAB_CLUSTER', death, 'later');
     });
   } finally {
     over.abort();

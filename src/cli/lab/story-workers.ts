@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { onChildProcessExit } from '#src/base/child-process.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { verdictOfError } from '#src/lab/verdict/mistakes.ts';
 import { type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
 import type { ActorStory } from '#src/search/model-checker/story.ts';
@@ -78,7 +78,7 @@ function startWorker(claim: () => Claim | undefined, { values }: ParsedFlags) {
     // The watchdog ends a process in which the user's code does not return.
     const code = status === String(OUTCOME_EXIT_CODES.mistake) ? 'LAB_EXPERIMENT_MISTAKE' : 'LAB_WORKER';
     const why = `the process of its search ended with ${status}${message && `: ${message}`}`;
-    current?.resolve(verdictOfError(current.story.name, new Fault(code, why, 'later')));
+    current?.resolve(verdictOfError(current.story.name, new KontikiError(code, why, 'later')));
   });
   child.stderr?.pipe(process.stderr);
   return child;

@@ -1,5 +1,5 @@
 /** `kontiki lab run` for a story of Kontiki's own controllers, on each of its targets. */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { searchLiveStory, withLiveReconciler } from '#src/lab/exhaustive/live.ts';
 import { stopLineProcesses } from '#src/drivers/experiment/line-process.ts';
 import type { ControllerVariant } from '#src/lab/controllers/experiment.ts';
@@ -54,7 +54,7 @@ export async function storyCommand(path: string, flags: ParsedFlags, signal: Abo
   });
 }
 
-/** Reads the flags, and returns a function that plays a story. `doubts` are added to those of its runs. Faults: UsageError. */
+/** Reads the flags, and returns a function that plays a story. `doubts` are added to those of its runs. @throws UsageError. */
 export function createStoryRunner({ target, flags, signal }: StoryRunRequest) {
   const isSample = flags.values['sample'] === true;
   const taken = {
@@ -83,7 +83,7 @@ export function createStoryRunner({ target, flags, signal }: StoryRunRequest) {
     const options = { seconds, usedSeconds: usedCpuSeconds, signal, during, save, seed: isSample ? first : undefined };
     const levels = { depth: depthOf(story), playsFaultsFirst: variant !== undefined && variant.expect.length > 0 };
     return searchStory(loadActorsSimWorld({}, [story]), story, { ...options, ...levels }).catch((error: unknown) => {
-      if (!isFault(error, 'SIM_RECONCILER_UNREPEATABLE')) throw error;
+      if (!isKontikiError(error, 'SIM_RECONCILER_UNREPEATABLE')) throw error;
       stopLineProcesses();
       const live = withLiveReconciler(story);
       return searchLiveStory(loadActorsSimWorld({}, [live]), live, {

@@ -1,6 +1,6 @@
 /** `kontiki lab trace`: shows one run of an experiment, or a recorded simulator test case, step by step. */
 import { readFile } from 'node:fs/promises';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import { worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
 import type { Experiment, ExperimentRun } from '#src/lab/measurement/experiment.ts';
@@ -144,7 +144,11 @@ async function traceExperimentRun(title: string, run: ExperimentRun, flags: Pars
     });
     // A run that fails while its cluster is founded has no steps to show.
     if (recorder === undefined && ending !== 'measured')
-      throw new Fault('LAB_TRACE', `${title} ended before its warm-up, as ${ending}: ${why.join('; ')}`, 'never');
+      throw new KontikiError(
+        'LAB_TRACE',
+        `${title} ended before its warm-up, as ${ending}: ${why.join('; ')}`,
+        'never',
+      );
     if (ending !== 'measured') recorder?.verdict(`${ending}: ${why.join('; ')}`);
     const trace = recorder?.trace(title) ?? empty(title);
     return { trace, failedMs: ending === 'measured' || ending === 'leaderless' ? undefined : recorder?.nowMs() };

@@ -34,7 +34,7 @@ export class VerdictWriter {
   readonly #outputs: readonly CommandOutput[];
   readonly #verdicts: LabVerdict[] = [];
 
-  /** Checks that the files can be written, before any run. `ownFlags` are the engine's own output flags. Faults: UsageError. */
+  /** Checks that the files can be written, before any run. `ownFlags` are the engine's own output flags. @throws UsageError. */
   static async open(flags: ParsedFlags, ownFlags: readonly string[] = []): Promise<VerdictWriter> {
     const writer = new VerdictWriter(await resolveOutputFlags(flags, [...ownFlags, 'html', 'json', 'junit']));
     unwritten = { writer, ownFlags, name: flags.positionals[0] ?? 'experiment' };

@@ -15,7 +15,7 @@ import { portsOfStoppedNodes, requireClusterPortsFree } from './start-checks.ts'
 import { printStatusLine } from './start-lines.ts';
 import { type LocalClusterDefaults, NODE_COUNT_RANGE } from './up-flags.ts';
 
-/** Does nothing unless `--nodes` exceeds the nodes of a cluster that has run. Faults: UsageError, and those of a stop. */
+/** Does nothing unless `--nodes` exceeds the nodes of a cluster that has run. @throws UsageError, and those of a stop. */
 export async function addRequestedNodes(
   layout: ClusterFileLayout,
   flags: ParsedFlags,

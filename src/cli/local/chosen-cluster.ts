@@ -17,7 +17,7 @@ export function fallbackKubeconfigPaths(flags: ParsedFlags): string[] | undefine
   return isReadable(kubeconfig) || isReadable(join(directory, AGENT_STATUS_FILE)) ? undefined : paths;
 }
 
-/** Faults: CLI_NO_KUBECONFIG. */
+/** @throws CLI_NO_KUBECONFIG. */
 export function chooseCluster(flags: ParsedFlags): ClusterFileLayout {
   const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const paths = fallbackKubeconfigPaths(flags);

@@ -26,7 +26,7 @@ const isClusterName = (name: string): boolean =>
 export const isListedCluster = (): boolean =>
   process.env['KONTIKI_THROWAWAY'] === undefined && nodeContainerName() === undefined;
 
-/** Returns the value of `up --name` for a local cluster. Faults: UsageError. */
+/** Returns the value of `up --name` for a local cluster. @throws UsageError. */
 export function readClusterNameFlag({ values: { name, host } }: ParsedFlags): string | undefined {
   if (typeof name !== 'string' || host !== undefined) return undefined;
   if (isClusterName(name)) return name;
@@ -64,7 +64,8 @@ async function isRunning({ directory }: ListedCluster): Promise<boolean> {
 
 /**
  * Returns the name of the cluster that `up` starts in `layout`. An existing cluster keeps its name, also through
- * `--fresh`. Faults: UsageError if another cluster has the name of the flag.
+ * `--fresh`.
+ * @throws UsageError if another cluster has the name of the flag.
  */
 export async function chooseClusterName(layout: ClusterFileLayout, flags: ParsedFlags): Promise<string> {
   const wanted = readClusterNameFlag(flags);

@@ -1,7 +1,7 @@
 /** The nodes, ports and runtime of a local cluster: from the flags at its first start, and from its directory afterwards. */
 import { readdirSync } from 'node:fs';
 import { TEMP_FILE_SUFFIX } from '#src/base/ports/atomic-file.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { DEFAULT_CLUSTER_NAME } from '#src/cluster/kubeconfig.ts';
 import {
   isNonEmptyFile,
@@ -174,7 +174,7 @@ export function nodeHostingModeOf(layout: ClusterFileLayout): NodeHostingMode | 
   return pathExistsOrThrow(layout.containerFile) ? 'container' : undefined;
 }
 
-/** Writes the cluster's topology file. Faults: CLI_STARTING if another command has written it in the meantime. */
+/** Writes the cluster's topology file. @throws CLI_STARTING if another command has written it in the meantime. */
 export async function writeClusterTopology(layout: ClusterFileLayout, shape: ClusterTopology): Promise<void> {
   const text = `${JSON.stringify(shape, null, 2)}\n`;
   // An empty topology file is left over from a power failure; it does not mean that another command has just begun.
@@ -182,6 +182,6 @@ export async function writeClusterTopology(layout: ClusterFileLayout, shape: Clu
     await writePrivateFileAtomically(layout.shapeFile, text);
   else if (!(await writeFileIfAbsent(layout.shapeFile, text))) {
     const message = `another 'kontiki up' has just started a cluster in ${layout.directory}; wait for that one`;
-    throw new Fault('CLI_STARTING', message, 'later');
+    throw new KontikiError('CLI_STARTING', message, 'later');
   }
 }

@@ -29,7 +29,7 @@ import {
 } from '#src/node/recovery/stopped-node-data.ts';
 import { CONSENSUS_DIRECTORY } from '#src/node/recovery/rebuild.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { WalContext } from '#src/consensus/wal/safeguards.ts';
 
@@ -50,16 +50,20 @@ export interface OpenedDataDirectory extends StoppedNodeDirectory {
 export const createErrorsOnlyLog = (): Log => createLog({ level: 'error' }, 'tool');
 
 /**
- * Opens and locks a data directory. Faults: CLI_NO_DIRECTORY, DISK_LOCKED if the node is running,
- * CLUSTER_IDENTITY_BROKEN.
+ * Opens and locks a data directory.
+ * @throws CLI_NO_DIRECTORY, DISK_LOCKED if the node is running, CLUSTER_IDENTITY_BROKEN.
  */
 export async function openStoppedNodeDirectory(given: string): Promise<OpenedDataDirectory> {
   const path = resolve(given);
   if (!pathExistsOrThrow(path) || !statSync(path).isDirectory())
-    throw new Fault('CLI_NO_DIRECTORY', `${path} is not a directory; name the data directory of a node`, 'never');
+    throw new KontikiError(
+      'CLI_NO_DIRECTORY',
+      `${path} is not a directory; name the data directory of a node`,
+      'never',
+    );
   const file = join(path, 'identity.json');
   if (!pathExistsOrThrow(file)) {
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NO_DIRECTORY',
       `${path} is not a node's data directory (it has no identity.json); of a local cluster it is .kontiki/NODE`,
       'never',
@@ -69,22 +73,27 @@ export async function openStoppedNodeDirectory(given: string): Promise<OpenedDat
   try {
     name = (JSON.parse(readFileSync(file, 'utf8')) as StoredNodeIdentity).nodeName;
   } catch (error) {
-    throw new Fault('CLUSTER_IDENTITY_BROKEN', `${file} cannot be read: ${errorMessageOf(error)}`, 'never', error);
+    throw new KontikiError(
+      'CLUSTER_IDENTITY_BROKEN',
+      `${file} cannot be read: ${errorMessageOf(error)}`,
+      'never',
+      error,
+    );
   }
   const disk = withEncryptedKeyFiles(createDisk(path), createCrypto());
   try {
     await disk.lock();
   } catch (error) {
-    if (isFault(error, 'DISK_LOCKED'))
-      throw new Fault(
+    if (isKontikiError(error, 'DISK_LOCKED'))
+      throw new KontikiError(
         'DISK_LOCKED',
         `${path} is in use by a running node; stop that first, as 'kontiki down --keep' does (${error.message.split('; ')[0]})`,
         'never',
         error,
       );
     // A disk with errors may be remounted read-only, and it may hold the last copy of the data.
-    if (isFault(error) && (error.cause as NodeJS.ErrnoException | undefined)?.code === 'EROFS')
-      throw new Fault(
+    if (isKontikiError(error) && (error.cause as NodeJS.ErrnoException | undefined)?.code === 'EROFS')
+      throw new KontikiError(
         'DISK_PERMISSION',
         `${path} is on a file system that is read-only; copy it to another disk, and name the copy`,
         'never',
@@ -94,7 +103,7 @@ export async function openStoppedNodeDirectory(given: string): Promise<OpenedDat
   }
   await checkDirectoryUsable(disk);
   const known = await readNodeIdentity(disk, name);
-  if (known === undefined) throw new Fault('CLI_NO_DIRECTORY', `${path} has no identity`, 'never');
+  if (known === undefined) throw new KontikiError('CLI_NO_DIRECTORY', `${path} has no identity`, 'never');
   const place: WalContext = {
     disk,
     log: createErrorsOnlyLog(),
@@ -115,7 +124,8 @@ export function describeMissingRaftEntries(log: StoppedNodeRaftLog): string {
 
 /**
  * Copies a data directory; the copy gets its final name only when it is complete. The subdirectories that belong to
- * containers are skipped, because they may be large and no command changes them. Faults: CLI_CANNOT_WRITE.
+ * containers are skipped, because they may be large and no command changes them.
+ * @throws CLI_CANNOT_WRITE.
  */
 export function copyDurably(path: string, copy: string): void {
   const aside = `${copy}.part`;
@@ -130,7 +140,7 @@ export function copyDurably(path: string, copy: string): void {
   } catch (error) {
     rmSync(aside, { recursive: true, force: true });
     const message = `${path} cannot be copied to ${copy}: ${errorMessageOf(error)}; free some space there`;
-    throw new Fault('CLI_CANNOT_WRITE', `${message}. Nothing was changed`, 'never', error);
+    throw new KontikiError('CLI_CANNOT_WRITE', `${message}. Nothing was changed`, 'never', error);
   }
   renameSync(aside, copy);
   syncPath(dirname(copy));

@@ -12,11 +12,11 @@ const FLAG = 'default-class';
 const CLASSES_PATH = '/apis/storage.k8s.io/v1/storageclasses';
 const TIMEOUT_MS = 15_000;
 
-/** Faults: UsageError. */
+/** @throws UsageError. */
 export const readDefaultClassFlag = (flags: ParsedFlags): string | undefined =>
   flags.values[FLAG] === undefined ? undefined : readChoiceFlag(flags, FLAG, 'local-path', DEFAULT_CLASS_CHOICES);
 
-/** Refuses a default whose claims would stay pending on this machine. Faults: UsageError. */
+/** Refuses a default whose claims would stay pending on this machine. @throws UsageError. */
 export async function requireDefaultClassUsable(flags: ParsedFlags): Promise<void> {
   if (readDefaultClassFlag(flags) !== 'replicated') return;
   const { missingHere } = await import('#src/volumes/process/devices/device.ts');
@@ -26,7 +26,8 @@ export async function requireDefaultClassUsable(flags: ParsedFlags): Promise<voi
 
 /**
  * Marks the flag's class as the only default. The choice is kept in the StorageClasses alone, so `kubectl annotate` can
- * change it, and a start without the flag leaves it. Faults: UsageError, CLI_NO_ANSWER, CLI_REFUSED.
+ * change it, and a start without the flag leaves it.
+ * @throws UsageError, CLI_NO_ANSWER, CLI_REFUSED.
  */
 export async function applyDefaultClassFlag(layout: ClusterFileLayout, flags: ParsedFlags): Promise<void> {
   const name = readDefaultClassFlag(flags);

@@ -1,6 +1,6 @@
 /** Acquires the lock of a data directory whose node has just exited. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 
 /**
@@ -11,8 +11,8 @@ const LOCK_GONE_MS = 10_000;
 const POLL_MS = 50;
 
 /**
- * Acquires the lock of a data directory and returns a function that releases it. Faults: DISK_LOCKED, and those of the
- * Disk port.
+ * Acquires the lock of a data directory and returns a function that releases it.
+ * @throws DISK_LOCKED, and those of the Disk port.
  */
 export async function acquireDirectoryLock(directory: string): Promise<() => Promise<void>> {
   const disk = createDisk(directory);
@@ -21,7 +21,7 @@ export async function acquireDirectoryLock(directory: string): Promise<() => Pro
       await disk.lock();
       return async () => await disk.unlock();
     } catch (error) {
-      if (!isFault(error, 'DISK_LOCKED') || performance.now() > endMs) throw error;
+      if (!isKontikiError(error, 'DISK_LOCKED') || performance.now() > endMs) throw error;
     }
   }
 }

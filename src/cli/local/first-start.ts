@@ -5,7 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import type { KubeconfigAdminCredentials } from '#src/host/kubeconfig-file.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
@@ -79,7 +79,7 @@ async function waitForFile(layout: ClusterFileLayout, node: string, file: string
 
 export function requireNodeProcessRunning(layout: ClusterFileLayout, node: string): void {
   if (runningNodePid(layout, node) === undefined) {
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NODE_DIED',
       `node ${node} exited while starting; last log lines (${layout.log(node)}):\n${readNodeLogTail(layout, node)}`,
       'never',
@@ -100,7 +100,7 @@ export async function startFirstNode(
   const has = (file: string): boolean => existsSync(join(layout.data(first.name), file));
   if (nodeHasData(layout, first) && !has('birth.json') && !has('admin.json')) {
     const remedy = `copy it back; if it is lost, 'kontiki snapshot save FILE --from ${layout.data(first.name)}' and a restore create a new one`;
-    throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} is missing; ${remedy}`, 'never');
+    throw new KontikiError('CLI_NO_KUBECONFIG', `${layout.kubeconfig} is missing; ${remedy}`, 'never');
   }
   if (!isNonEmptyFile(layout.settings(first.name))) await writeSettings(layout, shape, first, common);
   await spawnServer(layout, first.name);
@@ -109,8 +109,8 @@ export async function startFirstNode(
 }
 
 /**
- * Writes settings files for the nodes that have none. All other nodes join through the first node. Faults:
- * CLI_NO_SETTINGS.
+ * Writes settings files for the nodes that have none. All other nodes join through the first node.
+ * @throws CLI_NO_SETTINGS.
  */
 export async function writeMissingSettings(
   layout: ClusterFileLayout,
@@ -124,7 +124,7 @@ export async function writeMissingSettings(
   for (const node of missing) {
     if (!existsSync(tokenFile)) {
       const message = `${layout.settings(node.name)} is missing, and so is ${tokenFile}, from which it could be recreated`;
-      throw new Fault('CLI_NO_SETTINGS', `${message}; copy one of them back`, 'never');
+      throw new KontikiError('CLI_NO_SETTINGS', `${message}; copy one of them back`, 'never');
     }
     const token = readFileSync(tokenFile, 'utf8').trim();
     await writeSettings(layout, shape, node, common, { server: `https://127.0.0.1:${first.apiPort}`, token });

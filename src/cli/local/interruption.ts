@@ -1,5 +1,5 @@
 /** Ctrl-C handling for commands that must clean up before they exit. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 /**
  * Returns a signal that is aborted by the first Ctrl-C or SIGTERM. Later signals are ignored: users press Ctrl-C again,
@@ -15,7 +15,7 @@ export function abortOnInterrupt(): AbortSignal {
 export async function runUnlessInterrupted<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
   const interrupted = new Promise<never>((_resolve, reject) => {
     const message = 'interrupted while the nodes were starting; they were stopped';
-    signal.addEventListener('abort', () => reject(new Fault('CLI_INTERRUPTED', message, 'later')));
+    signal.addEventListener('abort', () => reject(new KontikiError('CLI_INTERRUPTED', message, 'later')));
   });
   interrupted.catch(() => undefined); // An interruption after the start has finished is not an error.
   const working = work();

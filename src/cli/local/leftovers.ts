@@ -20,7 +20,7 @@ import { CURRENT_RELAY_ID_FILE, RELAY_FOLDER } from '#src/federation/services/re
 import { stopWaitingProxy } from '#src/host/waiting-proxy.ts';
 import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp } from '#src/volumes/process/devices/device.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { acquireDirectoryLock } from './directory-lock.ts';
 import type { ClusterTopology } from '#src/local/layout.ts';
 
@@ -119,7 +119,7 @@ function identityIn(directory: string): StoredNodeIdentity | undefined {
 /** Runs `work` while holding the node's lock, because a supervisor may restart the node at any moment. */
 async function whileLocked(directory: string, work: () => Promise<void>): Promise<void> {
   const release = await acquireDirectoryLock(directory).catch((error: unknown) => {
-    if (isFault(error, 'DISK_LOCKED')) throw error;
+    if (isKontikiError(error, 'DISK_LOCKED')) throw error;
     return undefined; // Continue without the lock if the disk is full, because the containers must still be stopped.
   });
   try {

@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { findRunClusterDirectory } from '#src/local/default-data.ts';
 import { promptForConfirmation } from '../prompt.ts';
 import { withUserInvocation } from '#src/local/self.ts';
@@ -14,7 +14,7 @@ import { listKubectlConfigFiles } from './kubectl-config.ts';
 import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { type KubeconfigCredentials, readKubeconfigCredentials } from './user-kubeconfig.ts';
 
-/** Faults: UsageError if no cluster or several have the name. */
+/** @throws UsageError if no cluster or several have the name. */
 export function requireClusterNamed(name: string): ListedCluster {
   const all = findLocalClusters();
   const found = all.filter((one) => one.name === name);
@@ -57,7 +57,8 @@ export function findClusterOfKubeconfig(
 
 /**
  * Says both clusters if KUBECONFIG names another than the one in `directory`, and then asks on a terminal. Returns
- * whether they differ. `command` is what the user would type for the other one. Faults: CLI_CANCELLED.
+ * whether they differ. `command` is what the user would type for the other one.
+ * @throws CLI_CANCELLED.
  */
 export async function confirmMeantCluster(directory: string, command: string): Promise<boolean> {
   const used = findClusterOfKubeconfig(directory);
@@ -73,7 +74,7 @@ export async function confirmMeantCluster(directory: string, command: string): P
     process.stdin.isTTY &&
     !(await promptForConfirmation(`go on with ${describeLocalCluster(directory)}?`))
   )
-    throw new Fault('CLI_CANCELLED', 'nothing was changed', 'never');
+    throw new KontikiError('CLI_CANCELLED', 'nothing was changed', 'never');
   return true;
 }
 

@@ -15,7 +15,7 @@ export type GivenAddressRanges = Partial<StoredNodeIdentity['ranges']>;
 /**
  * Converts the range flags into the `ranges` setting; the result is empty without them. `data` is the first node's
  * directory, whose existing cluster cannot change its ranges.
- * Faults: UsageError.
+ * @throws UsageError.
  */
 export function addressRangeSettings(
   flags: ParsedFlags,
@@ -40,7 +40,8 @@ export function addressRangeSettings(
 
 /**
  * Checks that the ranges suit the network mode. Without a routed network, Pods and the Service proxy listen on the
- * machine's loopback addresses. Faults: UsageError.
+ * machine's loopback addresses.
+ * @throws UsageError.
  */
 export function requireUsableAddressRanges(ranges: GivenAddressRanges, { isRouted }: { isRouted: boolean }): void {
   for (const name of NAMES) {
@@ -55,7 +56,8 @@ export function requireUsableAddressRanges(ranges: GivenAddressRanges, { isRoute
 
 /**
  * Checks that the Pod and Service ranges do not overlap the nodes' subnets, because the first node rejects a range that
- * contains its own address. Each subnet is given as the node's address with a prefix length. Faults: UsageError.
+ * contains its own address. Each subnet is given as the node's address with a prefix length.
+ * @throws UsageError.
  */
 export function requireNoSubnetOverlap(ranges: GivenAddressRanges, subnets: readonly string[]): void {
   for (const name of NAMES) {

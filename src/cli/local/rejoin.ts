@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { stringify } from 'yaml';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
@@ -45,8 +45,8 @@ export const nodeHasData = (layout: ClusterFileLayout, { name }: TopologyNode): 
   existsSync(`${layout.data(name)}/identity.json`);
 
 /**
- * Configures a node without data to join through a running node; does nothing for a node with data. Faults:
- * CLI_EMPTY_NODE if no running node can admit it.
+ * Configures a node without data to join through a running node; does nothing for a node with data.
+ * @throws CLI_EMPTY_NODE if no running node can admit it.
  */
 export async function configureEmptyNodeToJoin(
   layout: ClusterFileLayout,
@@ -57,7 +57,7 @@ export async function configureEmptyNodeToJoin(
   // Only a cluster that has run before can have lost data.
   if (others.length === 0 || !isNonEmptyFile(layout.kubeconfig) || nodeHasData(layout, node)) return;
   if (!others.some((one) => nodeHasData(layout, one))) {
-    throw new Fault(
+    throw new KontikiError(
       'CLI_EMPTY_NODE',
       `no node of the cluster in ${layout.directory} has its data any more; create a new one with 'kontiki up --fresh'`,
       'never',
@@ -68,7 +68,7 @@ export async function configureEmptyNodeToJoin(
   const through = others.find(({ name }) => runningNodePid(layout, name) !== undefined);
   const known = token ?? own.join?.token;
   if (through === undefined || known === undefined) {
-    throw new Fault(
+    throw new KontikiError(
       'CLI_EMPTY_NODE',
       `${node.name} has no data (${layout.data(node.name)}), and on its own it would create another cluster; start the other nodes first`,
       'later',
@@ -87,7 +87,7 @@ async function askForJoinToken(layout: ClusterFileLayout, node: TopologyNode): P
     const answer = await sendRequestToNode(readAdminCredentials(layout), node, request);
     return (answer as { token: string } | undefined)?.token;
   } catch (error) {
-    if (isFault(error, 'CLI_NO_KUBECONFIG')) return undefined;
+    if (isKontikiError(error, 'CLI_NO_KUBECONFIG')) return undefined;
     throw error;
   }
 }

@@ -1,7 +1,7 @@
 /** `kontiki up --fresh`: checks that a new local cluster can start, and only then deletes the old cluster. */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve, sep } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import {
   addressRangeSettings,
@@ -53,10 +53,10 @@ export async function requireClusterReplaceable(
   if (placement === 'container') await (await import('../container/up.ts')).buildNodeContainerImage();
 }
 
-/** Checks that containerd can be used. Faults: RUNTIME_*. */
+/** Checks that containerd can be used. @throws RUNTIME_*. */
 async function requireContainerd(): Promise<void> {
   if (process.getuid?.() !== 0)
-    throw new Fault('RUNTIME_PERMISSION', '--runtime containerd needs root; use docker or process', 'never');
+    throw new KontikiError('RUNTIME_PERMISSION', '--runtime containerd needs root; use docker or process', 'never');
   const engine = (await import('#src/drivers/cri/client.ts')).connectCri();
   try {
     await engine.call('Version', {});

@@ -19,7 +19,8 @@ import type { LocalClusterDefaults } from './up-flags.ts';
 
 /**
  * Returns undefined if the directory has no cluster. `container` for a cluster on the machine means that it moves
- * (../container/move-in.ts). Faults: CLI_NO_ENGINE, UsageError.
+ * (../container/move-in.ts).
+ * @throws CLI_NO_ENGINE, UsageError.
  */
 export async function resumedHostingMode(
   layout: ClusterFileLayout,

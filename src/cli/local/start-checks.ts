@@ -1,5 +1,5 @@
 /** Checks what a local cluster needs before its nodes start: a container engine that responds, and free ports. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { howToGetDocker } from '#src/host/docker-advice.ts';
 import { runningNodePid } from '#src/local/processes.ts';
 import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
@@ -14,7 +14,7 @@ import { printStatusLine } from './start-lines.ts';
 import { FIRST_PORT_RANGE } from './up-flags.ts';
 import { listLocalClusterPorts } from './cluster-shape.ts';
 
-/** Finds the container engine and checks that it suits the cluster's runtime. Faults: CLI_NO_ENGINE. */
+/** Finds the container engine and checks that it suits the cluster's runtime. @throws CLI_NO_ENGINE. */
 export async function requireSuitableContainerEngine(
   shape: ClusterTopology,
   isNew: boolean,
@@ -23,7 +23,7 @@ export async function requireSuitableContainerEngine(
   if (shape.runtime === 'docker' && engine.version === undefined) {
     const why = `${engine.forbidden ? 'this user cannot open its socket' : 'no engine answers'}; ${howToGetDocker({ isForbidden: engine.forbidden })}`;
     const instead = isNew ? ', or leave --runtime out to use plain processes' : '';
-    throw new Fault('CLI_NO_ENGINE', `--runtime docker: ${why}${instead} (${engine.text})`, 'never');
+    throw new KontikiError('CLI_NO_ENGINE', `--runtime docker: ${why}${instead} (${engine.text})`, 'never');
   }
   return engine;
 }

@@ -9,7 +9,7 @@ import {
   nodeLabels,
   TELEMETRY_SECTION,
 } from '#src/node/settings/setting-table.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { booleanValidator } from '#src/base/validators.ts';
 import type { CommonNodeSettings } from './first-start.ts';
 import {
@@ -39,14 +39,14 @@ export const DEFAULT_CLASS_CHOICES = ['local-path', 'replicated'] as const;
 export const NODE_COUNT_RANGE = { min: 1, max: 9 };
 export const FIRST_PORT_RANGE = { min: 1, max: 65_535 - PEER_PORT_OFFSET - NODE_COUNT_RANGE.max };
 
-/** Reads a user's YAML file of defaults for the flags, which must be a mapping. Faults: CONFIG_INVALID. */
+/** Reads a user's YAML file of defaults for the flags, which must be a mapping. @throws CONFIG_INVALID. */
 function mappingIn(path: string): Record<string, unknown> {
   const read = readSettingsFile(path, 'the file') ?? {};
   if (isRecord(read)) return read;
-  throw new Fault('CONFIG_INVALID', `${path}: it must be a mapping, as cluster-config/local.yaml is`, 'never');
+  throw new KontikiError('CONFIG_INVALID', `${path}: it must be a mapping, as cluster-config/local.yaml is`, 'never');
 }
 
-/** Reads the defaults in `path`; settings that it omits come from cluster-config/local.yaml. Faults: CONFIG_INVALID. */
+/** Reads the defaults in `path`; settings that it omits come from cluster-config/local.yaml. @throws CONFIG_INVALID. */
 export function readLocalClusterDefaults(path: string): LocalClusterDefaults {
   const builtIn = mappingIn(LOCAL_DEFAULTS_FILE);
   const own = mappingIn(path);
@@ -83,7 +83,7 @@ export function readLocalClusterDefaults(path: string): LocalClusterDefaults {
       },
     };
   } catch (error) {
-    throw new Fault('CONFIG_INVALID', `${path}: ${errorMessageOf(error).replace(/^--/, '')}`, 'never', error);
+    throw new KontikiError('CONFIG_INVALID', `${path}: ${errorMessageOf(error).replace(/^--/, '')}`, 'never', error);
   }
 }
 

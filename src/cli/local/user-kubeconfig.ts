@@ -5,7 +5,7 @@ import { delimiter, dirname, join, resolve } from 'node:path';
 import { readTextFile, readYamlFile } from '#src/host/user-files.ts';
 import { fetchHttpBuffered, fetchHttpStreamed } from '#src/drivers/http/client.ts';
 import type { HttpOpenOptions, HttpStreamingResponse } from '#src/base/ports/http.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { DATA_FLAG, readTextFlag, type ParsedFlags } from '../usage.ts';
 import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { readKubeconfigText } from '#src/host/locked-kubeconfig.ts';
@@ -26,13 +26,13 @@ export interface KubeconfigApiClient {
   server: string;
   /** True if the user authenticates with a token rather than a certificate. */
   hasToken: boolean;
-  /** Sends a GET request and returns the parsed body. Faults: HTTP_*, CLI_REFUSED. */
+  /** Sends a GET request and returns the parsed body. @throws HTTP_*, CLI_REFUSED. */
   get(path: string, headers?: Record<string, string>): Promise<unknown>;
-  /** Opens a streaming response. Faults: HTTP_*, CLI_REFUSED. */
+  /** Opens a streaming response. @throws HTTP_*, CLI_REFUSED. */
   open(path: string): Promise<HttpStreamingResponse>;
-  /** Sends a request and returns the response, whatever its status. Faults: HTTP_*. */
+  /** Sends a request and returns the response, whatever its status. @throws HTTP_*. */
   send(request: LongRunningApiRequest): Promise<HttpStreamingResponse>;
-  /** Sends a POST request, with a body only if one is given. Faults: HTTP_*, CLI_REFUSED. */
+  /** Sends a POST request, with a body only if one is given. @throws HTTP_*, CLI_REFUSED. */
   post(path: string, body?: object, headers?: Record<string, string | string[]>): Promise<unknown>;
 }
 
@@ -78,7 +78,7 @@ export function resolveUserAndNamespace(flags: ParsedFlags): {
 
 /**
  * Returns the server and credentials of the current context, including the contents of the files that they refer to.
- * Faults: CLI_NO_KUBECONFIG.
+ * @throws CLI_NO_KUBECONFIG.
  */
 export function readKubeconfigCredentials(...paths: string[]): KubeconfigCredentials {
   const { cluster, user, namespace } = readContext(paths);
@@ -100,7 +100,7 @@ export function readKubeconfigCredentials(...paths: string[]): KubeconfigCredent
   };
 }
 
-/** Opens the API with the cluster and user of the current context. Faults: CLI_NO_KUBECONFIG. */
+/** Opens the API with the cluster and user of the current context. @throws CLI_NO_KUBECONFIG. */
 export function openKubeconfig(...paths: string[]): KubeconfigApiClient {
   const { server, namespace, token, ...credentials } = readKubeconfigCredentials(...paths);
   if (token === undefined && credentials.certificatePem === undefined)
@@ -130,7 +130,7 @@ export function openKubeconfig(...paths: string[]): KubeconfigApiClient {
     });
     const said = JSON.parse(new TextDecoder().decode(answer.body)) as { message?: string };
     if (answer.status === 200 || answer.status === 201) return said;
-    throw new Fault('CLI_REFUSED', said.message ?? `status ${answer.status}`, 'never');
+    throw new KontikiError('CLI_REFUSED', said.message ?? `status ${answer.status}`, 'never');
   };
   return {
     namespace,
@@ -189,7 +189,7 @@ function textOf(path: string): string {
   }
 }
 
-function broken(path: string, why: string): Fault {
+function broken(path: string, why: string): KontikiError {
   const remedy = 'name another with --kubeconfig, or a cluster of this machine with --data to ask as its administrator';
-  return new Fault('CLI_NO_KUBECONFIG', `${path} cannot be used: ${why}; ${remedy}`, 'never');
+  return new KontikiError('CLI_NO_KUBECONFIG', `${path} cannot be used: ${why}; ${remedy}`, 'never');
 }

@@ -5,7 +5,7 @@
  */
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { pathExistsOrThrow, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
@@ -39,18 +39,18 @@ export const MEMBERSHIP_FILES = [
 
 export type JoinTarget = { server: string; token: string };
 
-/** Reads the node's identity file from a data directory. Faults: CLI_NO_NODE. */
+/** Reads the node's identity file from a data directory. @throws CLI_NO_NODE. */
 export function readNodeIdentityFile({ directory, shapeFile }: ClusterFileLayout): StoredNodeIdentity {
   const file = join(directory, NODE_IDENTITY_FILE);
   if (pathExistsOrThrow(file)) return JSON.parse(readFileSync(file, 'utf8')) as StoredNodeIdentity;
   const what = pathExistsOrThrow(shapeFile) ? 'is a local cluster, whose nodes are servers' : 'has no node';
-  throw new Fault('CLI_NO_NODE', `${directory} ${what}; name the data directory of a node with --data`, 'never');
+  throw new KontikiError('CLI_NO_NODE', `${directory} ${what}; name the data directory of a node with --data`, 'never');
 }
 
 /**
  * Configures a stopped node to join a cluster at its next start. Call it before removing the membership data, so that
- * the directory can never bootstrap a new cluster. Returns a function that undoes the change. Faults: CONFIG_INVALID,
- * CLI_CANNOT_WRITE.
+ * the directory can never bootstrap a new cluster. Returns a function that undoes the change.
+ * @throws CONFIG_INVALID, CLI_CANNOT_WRITE.
  */
 export async function configureStoppedNodeToJoin(
   { directory, file }: { directory: string; file: string },
@@ -112,7 +112,7 @@ export async function rejoinCluster(layout: ClusterFileLayout, joining: JoinTarg
   return 0;
 }
 
-function startedByHand(directory: string): Fault {
+function startedByHand(directory: string): KontikiError {
   const remedy = `stop it, remove all in ${directory} but runtime, volumes, kubelet and logs, and start it with the new join token`;
-  return new Fault('CLI_NO_RESTART', `the node in ${directory} was started by hand; ${remedy}`, 'never');
+  return new KontikiError('CLI_NO_RESTART', `the node in ${directory} was started by hand; ${remedy}`, 'never');
 }

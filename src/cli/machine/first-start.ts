@@ -4,7 +4,7 @@
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createGitIgnoredDirectory, pathExistsOrThrow, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { MAY_BOOTSTRAP_FILE } from '#src/node/membership/founding.ts';
 import { requestWithFailover } from '#src/local/admin.ts';
@@ -22,7 +22,8 @@ const TIMEOUT_MS = 15_000;
 
 /**
  * Sets up and starts a new node. If the start fails before the node is a member, neither settings nor a systemd unit
- * remain. `onReady` runs before the join command is printed. Faults: CLI_NODE_THERE, CLI_PREFLIGHT.
+ * remain. `onReady` runs before the join command is printed.
+ * @throws CLI_NODE_THERE, CLI_PREFLIGHT.
  */
 export async function startNewNode(
   directory: string,
@@ -72,9 +73,9 @@ export async function startNewNode(
   return 0;
 }
 
-/** Checks that the directory holds no cluster or node yet. Faults: CLI_NODE_THERE. */
+/** Checks that the directory holds no cluster or node yet. @throws CLI_NODE_THERE. */
 async function requireEmpty(directory: string): Promise<void> {
-  const there = (what: string): Fault => new Fault('CLI_NODE_THERE', `${directory} has ${what}`, 'never');
+  const there = (what: string): KontikiError => new KontikiError('CLI_NODE_THERE', `${directory} has ${what}`, 'never');
   if (pathExistsOrThrow(clusterFileLayoutOf(directory).shapeFile))
     throw there('a local cluster; name another directory with --data');
   if (!hasNodeIdentity(directory)) return;

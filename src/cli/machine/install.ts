@@ -4,7 +4,7 @@
  */
 import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
@@ -222,11 +222,12 @@ function programOfCheckout(): Omit<SystemdUnitOptions, 'data'> {
 
 /**
  * Throws if SELinux would keep systemd from executing this file, which the journal shows only as `203/EXEC`. `enforce` is
- * the text of /sys/fs/selinux/enforce. Faults: CLI_SELINUX.
+ * the text of /sys/fs/selinux/enforce.
+ * @throws CLI_SELINUX.
  */
 export function requireExecutableBySystemd(path: string, enforce: string | undefined): void {
   if (enforce?.trim() !== '1' || !/^\/(?:var\/)?(?:home|root|roothome)\//.test(path)) return;
-  throw new Fault(
+  throw new KontikiError(
     'CLI_SELINUX',
     `SELinux does not let systemd execute ${path}, because it is in a home folder; move the checkout to /opt and run ` +
       "'restorecon -R' on it, or install from the single executable file",

@@ -15,7 +15,7 @@ import { settingsFileOf, type Supervisor, whileNodeStopped } from './supervisor.
 
 /**
  * Starts an existing node at the given address. `peers` gives the other nodes' new addresses if all of them have moved.
- * Faults: UsageError, and those of `startNode`.
+ * @throws UsageError, and those of `startNode`.
  */
 export async function startNodeAtAddress(
   present: Supervisor,

@@ -63,7 +63,7 @@ export function readPortAndRuntimeFlags(
   };
 }
 
-/** Returns the node's name from --name, the earlier settings, or the host name. Faults: UsageError. */
+/** Returns the node's name from --name, the earlier settings, or the host name. @throws UsageError. */
 export function readNodeNameFlag(flags: ParsedFlags, earlier: Partial<NodeSettingsFile>): string {
   const name = readTextFlag(flags, 'name', earlier.name ?? defaultNodeName());
   if (name === '') throw new UsageError("this machine's host name is not a valid node name; give one with --name");

@@ -4,7 +4,7 @@
  */
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { WITHOUT_ENGINE } from '#src/base/process-runtime.ts';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { checkReachableFromCluster } from '#src/cluster/join.ts';
@@ -47,7 +47,8 @@ export async function diagnoseThisHost(
 
 /**
  * Runs the preflight checks and prints warnings. `file` is the settings file of an existing node; `settings` are those
- * of a first start. Faults: CLI_PREFLIGHT, and the faults of a join that would be rejected.
+ * of a first start.
+ * @throws CLI_PREFLIGHT, and the faults of a join that would be rejected.
  */
 export async function runHostPreflightChecks(
   data: string,
@@ -66,7 +67,7 @@ export async function runHostPreflightChecks(
   if (!hasDiagnosticErrors(findings)) return;
   const errors = findings.filter(({ level }) => level === 'error');
   const lines = errors.map(({ measured, effect, remedy }) => [measured, effect, remedy].filter(Boolean).join('; '));
-  throw new Fault('CLI_PREFLIGHT', `this machine cannot run a node yet:\n  ${lines.join('\n  ')}`, 'later');
+  throw new KontikiError('CLI_PREFLIGHT', `this machine cannot run a node yet:\n  ${lines.join('\n  ')}`, 'later');
 }
 
 /** What stops an installation must not stop a restart: a node is needed most when its machine is in trouble. */
@@ -156,7 +157,7 @@ async function reachedFinding(
   } catch (error) {
     // A refusal means that the server runs an earlier release without this check. It cannot mean a wrong token or
     // clock, because those were checked earlier.
-    if (isFault(error, 'CLUSTER_JOIN_REFUSED')) return [];
+    if (isKontikiError(error, 'CLUSTER_JOIN_REFUSED')) return [];
     throw error;
   } finally {
     listener.close();

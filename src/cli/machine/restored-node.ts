@@ -33,7 +33,7 @@ export interface RestoredState {
   node: RestoredNode;
 }
 
-/** Writes the restored node's data directory and settings. Faults: DISK_LOCKED, and those of `rebuildDataDirectory`. */
+/** Writes the restored node's data directory and settings. @throws DISK_LOCKED, and those of `rebuildDataDirectory`. */
 export async function buildRestoredNode(directory: string, state: RestoredState): Promise<StoredNodeIdentity> {
   // Stop this directory's node first, because a systemd unit may be waiting for the data to appear.
   const supervisor = await findSupervisor(directory);
@@ -54,7 +54,7 @@ export async function buildRestoredNode(directory: string, state: RestoredState)
   }
 }
 
-/** Writes the restored node's log, identity and keys. Faults: those of `rebuildDataDirectory`. */
+/** Writes the restored node's log, identity and keys. @throws those of `rebuildDataDirectory`. */
 export async function writeRestoredNodeData(disk: Disk, state: RestoredState): Promise<StoredNodeIdentity> {
   const { store, header, clusterKey, knownRevision, node } = state;
   const { name, host, port, peerPort } = node;

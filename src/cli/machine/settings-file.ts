@@ -9,7 +9,8 @@ import { readSettingsDocument, readTextFile } from '#src/host/user-files.ts';
 import type { NodeSettingsFile } from './preflight.ts';
 
 /**
- * Applies `change` to a settings file, and returns a function that undoes it. Faults: CONFIG_INVALID, CLI_CANNOT_WRITE.
+ * Applies `change` to a settings file, and returns a function that undoes it.
+ * @throws CONFIG_INVALID, CLI_CANNOT_WRITE.
  */
 export async function editNodeSettingsFile(
   file: string,
@@ -51,7 +52,7 @@ export async function removeJoinTokenFromSettings(file: string): Promise<void> {
     await editNodeSettingsFile(file, (settings) => settings.setIn(['join', 'token'], USED_JOIN_TOKEN_PLACEHOLDER));
 }
 
-/** Reads a settings file; the result is empty if the file does not exist. Faults: CONFIG_INVALID. */
+/** Reads a settings file; the result is empty if the file does not exist. @throws CONFIG_INVALID. */
 export function readNodeSettingsFile(file: string | undefined): Partial<NodeSettingsFile> {
   if (file === undefined || !pathExistsOrThrow(file)) return {};
   return (readSettingsDocument(file).document.toJS() as Partial<NodeSettingsFile> | null) ?? {};

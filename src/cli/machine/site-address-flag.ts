@@ -12,7 +12,7 @@ const FLAG = 'address-for-sites';
 const subnetsOfMachine = (): string[] =>
   Object.values(networkInterfaces()).flatMap((addresses = []) => addresses.flatMap(({ cidr }) => cidr ?? []));
 
-/** `host` is the node's own address. Faults: UsageError. */
+/** `host` is the node's own address. @throws UsageError. */
 export function readSiteAddressFlag(
   flags: ParsedFlags,
   host: string | undefined,
@@ -31,7 +31,7 @@ export function readSiteAddressFlag(
   return address;
 }
 
-/** If the flag changes the address, stops the node and writes its settings. Faults: UsageError, CONFIG_INVALID. */
+/** If the flag changes the address, stops the node and writes its settings. @throws UsageError, CONFIG_INVALID. */
 export async function changeSiteAddress(supervisor: Supervisor, flags: ParsedFlags): Promise<void> {
   if (flags.values[FLAG] === undefined) return;
   const file = settingsFileOf(supervisor);

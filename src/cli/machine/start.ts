@@ -1,6 +1,6 @@
 /** Starts this machine's node through its supervisor, waits until it serves, and prints what it has observed. */
 import { join } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { USED_JOIN_TOKEN_PLACEHOLDER } from '#src/cluster/join.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
@@ -38,7 +38,7 @@ export function createStartupStatusPrinter(): Line {
 /**
  * Starts a node that already has settings; a running node is left alone. `why` is the reason why it has no systemd
  * unit.
- * Faults: CLI_EMPTY_NODE, CLI_PREFLIGHT, CLI_NODE_DIED, CLI_TIMEOUT.
+ * @throws CLI_EMPTY_NODE, CLI_PREFLIGHT, CLI_NODE_DIED, CLI_TIMEOUT.
  */
 export async function startNode(supervisor: Supervisor, why?: string): Promise<void> {
   requireDataOrJoinToken(supervisor);
@@ -47,13 +47,13 @@ export async function startNode(supervisor: Supervisor, why?: string): Promise<v
   await startNodeAndWait(supervisor, { line, why });
 }
 
-/** Checks that the node can start. Faults: CLI_EMPTY_NODE if it has lost its data and has no way to join. */
+/** Checks that the node can start. @throws CLI_EMPTY_NODE if it has lost its data and has no way to join. */
 export function requireDataOrJoinToken({ directory, settings }: Supervisor): void {
   if (hasNodeIdentity(directory) || pathExistsOrThrow(join(directory, MAY_BOOTSTRAP_FILE))) return;
   const joining = readNodeSettingsFile(settings).join;
   if (joining !== undefined && joining.token !== USED_JOIN_TOKEN_PLACEHOLDER) return;
   const data = dataFlagSuffix(directory);
-  throw new Fault(
+  throw new KontikiError(
     'CLI_EMPTY_NODE',
     `this machine has a node, but ${directory} has none of its data. If its disk is not mounted, mount it; ` +
       `if the disk is lost, run 'kontiki join TOKEN@HOST:PORT${data}' (see 'A lost disk' in docs/repair.md); ` +
@@ -64,7 +64,8 @@ export function requireDataOrJoinToken({ directory, settings }: Supervisor): voi
 
 /**
  * Runs the preflight checks with `first`, the settings of a first start, or `file`, the settings file of a node that
- * has run before. Faults: CLI_PREFLIGHT.
+ * has run before.
+ * @throws CLI_PREFLIGHT.
  */
 export async function checkHostBeforeStart(
   directory: string,

@@ -5,7 +5,7 @@
  */
 import { readFileSync, readlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import {
   controlSystemdUnit,
@@ -33,7 +33,7 @@ export interface Supervisor {
   start(): Promise<number>;
   /** Stops the node and prevents it from being restarted. Its containers keep running. */
   stop(): Promise<void>;
-  /** Checks that the process that `start` returned is still running. Faults: CLI_NODE_DIED, with the last log lines. */
+  /** Checks that the process that `start` returned is still running. @throws CLI_NODE_DIED, with the last log lines. */
   requireAlive(): Promise<void>;
   lastLogLines(count: number): Promise<string>;
 }
@@ -59,26 +59,26 @@ export async function findSupervisor(given: string): Promise<Supervisor | undefi
   return hasBackgroundNode(directory) ? backgroundSupervisor(directory) : undefined;
 }
 
-/** Like `findSupervisor`, but requires a result. Faults: CLI_NO_RESTART. */
+/** Like `findSupervisor`, but requires a result. @throws CLI_NO_RESTART. */
 export async function requireSupervisor(directory: string): Promise<Supervisor> {
   const supervisor = await findSupervisor(directory);
   if (supervisor !== undefined) return supervisor;
   const message = `the node in ${directory} was started by hand, and no systemd unit can restart it`;
-  throw new Fault('CLI_NO_RESTART', `${message}; start it with a unit, or begin with 'kontiki join'`, 'never');
+  throw new KontikiError('CLI_NO_RESTART', `${message}; start it with a unit, or begin with 'kontiki join'`, 'never');
 }
 
-/** Returns the node's settings file, for commands that change it. Faults: CLI_NO_RESTART if the node has none. */
+/** Returns the node's settings file, for commands that change it. @throws CLI_NO_RESTART if the node has none. */
 export function settingsFileOf({ settings, unit }: Supervisor): string {
   if (settings !== undefined) return settings;
   const message = `${unit?.name} starts the node with flags instead of a settings file`;
-  throw new Fault(
+  throw new KontikiError(
     'CLI_NO_RESTART',
     `${message}; change the unit, or give it --config FILE (see docs/settings.md)`,
     'never',
   );
 }
 
-/** Stops the node, and holds the lock of its directory during `change`. Faults: DISK_LOCKED if another process keeps it. */
+/** Stops the node, and holds the lock of its directory during `change`. @throws DISK_LOCKED if another process keeps it. */
 export async function whileNodeStopped<T>(supervisor: Supervisor, change: () => Promise<T> | T): Promise<T> {
   await supervisor.stop();
   const release = await acquireDirectoryLock(supervisor.directory);
@@ -127,7 +127,7 @@ export function systemdSupervisor(directory: string, unit: SystemdUnit, settings
       if (pid !== 0 && processStartTimeOf(pid) !== undefined) return;
       const lines = await readUnitJournalTail(unit, LOG_LINES);
       const message = `the node exited while starting; last log lines (journalctl -u ${unit.name}):\n${lines}`;
-      throw new Fault('CLI_NODE_DIED', message, 'never');
+      throw new KontikiError('CLI_NODE_DIED', message, 'never');
     },
     lastLogLines: async (count) => await readUnitJournalTail(unit, count),
   };

@@ -79,7 +79,7 @@ export async function bringUpFirstHostNode(directory: string, flags: ParsedFlags
   return await startNewNode(directory, { ...settings, ...ranges }, { ...wish, onReady: applyDefaultClass });
 }
 
-/** Checks that the flags match the settings that are fixed at a node's first start. Faults: UsageError. */
+/** Checks that the flags match the settings that are fixed at a node's first start. @throws UsageError. */
 function requireSame(file: string, { values }: ParsedFlags): void {
   const { name, api, runtime = 'auto', network } = readNodeSettingsFile(file);
   const kept = { name, port: String(api?.port), runtime, 'address-for-clients': network?.clientAddress };

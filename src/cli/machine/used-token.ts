@@ -4,7 +4,7 @@
  */
 import { rm } from 'node:fs/promises';
 import { resolve, sep } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { USED_JOIN_TOKEN_PLACEHOLDER } from '#src/cluster/join.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';

@@ -3,7 +3,7 @@
  * that kubeconfig, but the command may have to repeat its request at another node, or go on afterwards.
  */
 import { X509Certificate } from 'node:crypto';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ClientCertificateView } from '#src/cluster/access.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { KubeconfigAdminCredentials } from '#src/host/kubeconfig-file.ts';

@@ -5,8 +5,8 @@
  * way, because the stolen disk may have those keys too, so it finishes that one first. An interrupted run is therefore
  * completed by repeating it.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { hasHttpStatus } from '#src/base/http-faults.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
+import { hasHttpStatus } from '#src/base/http-errors.ts';
 import type { ClientCertificateView } from '#src/cluster/access.ts';
 import { KEY_ROTATION_TARGETS } from '#src/cluster/own-key.ts';
 import { TRUST_BUNDLE_ENTRY_NAMES } from '#src/cluster/pki.ts';
@@ -43,8 +43,8 @@ export interface StolenNodeRemoval {
 }
 
 /**
- * Returns the exit code. Faults: UsageError, CLI_OLDER_NODE, CLI_NO_NODE, CLI_UNFINISHED, and those of the
- * removal.
+ * Returns the exit code.
+ * @throws UsageError, CLI_OLDER_NODE, CLI_NO_NODE, CLI_UNFINISHED, and those of the removal.
  */
 export async function removeStolenNode(removal: StolenNodeRemoval): Promise<number> {
   const { layout, node } = removal;
@@ -55,7 +55,7 @@ export async function removeStolenNode(removal: StolenNodeRemoval): Promise<numb
   if (before.outdated === undefined) {
     const remedy =
       "upgrade all nodes, or follow that release's docs/keys.md and then run 'kontiki certs rotate --all --finish'";
-    throw new Fault('CLI_OLDER_NODE', `the responding node runs an earlier release; ${remedy}`, 'later');
+    throw new KontikiError('CLI_OLDER_NODE', `the responding node runs an earlier release; ${remedy}`, 'later');
   }
   requireKnownNode(node, before);
   console.log(await describePlan(layout, node, before));
@@ -69,7 +69,7 @@ export async function removeStolenNode(removal: StolenNodeRemoval): Promise<numb
     await replaceAllKeys(layout, node);
   } catch (error) {
     const state = `the keys on the disk of ${node} may still open the cluster; repeat this command`;
-    throw new Fault('CLI_UNFINISHED', `${errorMessageOf(error)}; ${state}`, 'later', error);
+    throw new KontikiError('CLI_UNFINISHED', `${errorMessageOf(error)}; ${state}`, 'later', error);
   }
   console.log(withUserInvocation(await describeRest(layout)));
   return 0;
@@ -85,7 +85,7 @@ function requireKnownNode(node: string, view: CertificatesView): void {
   if (present.includes(node) || absent.includes(node)) return;
   const former = absent.length === 0 ? '' : `; former nodes: ${absent.join(', ')}`;
   const message = `'${node}' is not a member, and never was; the nodes are ${present.join(', ')}${former}`;
-  throw new Fault('CLI_NO_NODE', message, 'never');
+  throw new KontikiError('CLI_NO_NODE', message, 'never');
 }
 
 async function describePlan(layout: ClusterFileLayout, node: string, view: CertificatesView): Promise<string> {
@@ -170,7 +170,8 @@ function awaitedBeforeFinish({ clusterKey, roots }: CertificatesView): string[] 
 
 /**
  * Runs `step` until it names nothing to wait for. Failures are retried, because the procedure itself closes connections
- * and ends the command's kubeconfig, which its node then replaces. Faults: CLI_STALLED.
+ * and ends the command's kubeconfig, which its node then replaces.
+ * @throws CLI_STALLED.
  */
 async function repeatUntilDone(step: () => Promise<string[]>): Promise<void> {
   const seen = new Set<string>();
@@ -187,10 +188,10 @@ async function repeatUntilDone(step: () => Promise<string[]>): Promise<void> {
         untilMs = performance.now() + STALLED_MS;
       }
     } catch (error) {
-      if (!isFault(error)) throw error;
+      if (!isKontikiError(error)) throw error;
       why = error.message;
     }
-    if (performance.now() > untilMs) throw new Fault('CLI_STALLED', why, 'later');
+    if (performance.now() > untilMs) throw new KontikiError('CLI_STALLED', why, 'later');
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }

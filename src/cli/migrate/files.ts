@@ -2,14 +2,15 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { decodeText } from '#src/base/text.ts';
 import { splitExportDocuments } from './documents.ts';
 import type { ExportedObjects } from './objects.ts';
 
-export const badExport = (why: string, cause?: unknown): Fault => new Fault('CLI_BAD_EXPORT', why, 'never', cause);
+export const badExport = (why: string, cause?: unknown): KontikiError =>
+  new KontikiError('CLI_BAD_EXPORT', why, 'never', cause);
 
-/** Faults: CLI_BAD_EXPORT. A file that is only found in a folder, and cannot be read, is noted instead. */
+/** @throws CLI_BAD_EXPORT. A file that is only found in a folder, and cannot be read, is noted instead. */
 export async function readExportPath(path: string, into: ExportedObjects): Promise<void> {
   try {
     if (path === '-' || !(await stat(path)).isDirectory()) return await readExportFile(path, into);

@@ -1,7 +1,7 @@
 /** Reads the objects of an old cluster through its API. It sends nothing but GET, and asks only for the Secrets that sites name. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { loginSecretKeysOf } from '#src/network/ingress/annotations.ts';
 import { findControllerWorkloads } from '#src/network/ingress/migration/controller-workload.ts';
 import { ClusterExport, recordOf, recordsOf, textOf, textsOf } from '#src/network/ingress/migration/export.ts';
@@ -16,14 +16,14 @@ const NOT_LISTED = /^(?:Secret|ConfigMap)$/;
 /** Groups that only compute their answers. They are often down, and hold no objects. */
 const COMPUTED_GROUP = /metrics\.k8s\.io$/;
 
-/** Faults: CLI_BAD_EXPORT if the cluster does not answer. What the user may not read is noted as unread. */
+/** @throws CLI_BAD_EXPORT if the cluster does not answer. What the user may not read is noted as unread. */
 export async function readLiveCluster(
   api: Pick<KubeconfigApiClient, 'get' | 'server'>,
   into: ExportedObjects,
 ): Promise<void> {
   const orNoted = async (what: string, read: () => Promise<void>): Promise<void> =>
     await read().catch((error: unknown) => {
-      if (!isFault(error, 'CLI_REFUSED')) throw error;
+      if (!isKontikiError(error, 'CLI_REFUSED')) throw error;
       into.unread.push(`${what}: ${error.message}`);
     });
 

@@ -8,7 +8,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { GATEWAY_API_GROUP } from '#src/network/ingress/gateway/objects.ts';

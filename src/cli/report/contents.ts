@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
 import type { Node } from '#src/api/objects/node.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
@@ -64,7 +64,8 @@ export interface BugReportContents {
 
 /**
  * Collects the report's files. `given` has the settings and log paths of a node that a supervisor starts; '' selects
- * the usual location. Faults: CLI_FORBIDDEN.
+ * the usual location.
+ * @throws CLI_FORBIDDEN.
  */
 export async function collectBugReport(
   layout: ClusterFileLayout,

@@ -26,7 +26,7 @@ export function readKeyFileSecrets(directory: string): string[] {
   });
 }
 
-/** Fetches the values of all Secrets, both plain and base64-encoded. Faults: those of `requestWithFailover`. */
+/** Fetches the values of all Secrets, both plain and base64-encoded. @throws those of `requestWithFailover`. */
 export async function fetchAllSecretValues(layout: ClusterFileLayout): Promise<string[]> {
   const shape = readClusterTopology(layout);
   const values: string[] = [];

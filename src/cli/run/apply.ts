@@ -1,5 +1,5 @@
 /** Applies the initial manifests of a throw-away cluster. */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { ResourceDiscovery } from '#src/lab/story/discovery.ts';
 import { serverSideApplyRequest } from '#src/lab/story/manifests.ts';
 import type { TestClusterManifest } from './options.ts';
@@ -18,7 +18,7 @@ const RANKS: Record<string, number> = {
 
 const rankOf = ({ object }: TestClusterManifest): number => RANKS[object.kind ?? ''] ?? 0;
 
-/** Applies the manifests in dependency order. Faults: TEST_CLUSTER_MANIFEST, which names the file and the object. */
+/** Applies the manifests in dependency order. @throws TEST_CLUSTER_MANIFEST, which names the file and the object. */
 export async function applyInitialManifests(
   api: StartedTestCluster['api'],
   manifests: readonly TestClusterManifest[],
@@ -31,7 +31,7 @@ export async function applyInitialManifests(
       if (code >= 300) throw new Error((body as { message?: string }).message);
     } catch (error) {
       const message = `${origin}: ${object.kind}/${object.metadata?.name} cannot be applied: ${errorMessageOf(error)}`;
-      throw new Fault('TEST_CLUSTER_MANIFEST', message, 'never', error);
+      throw new KontikiError('TEST_CLUSTER_MANIFEST', message, 'never', error);
     }
   }
 }

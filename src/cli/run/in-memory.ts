@@ -2,7 +2,7 @@
 import { appendFileSync } from 'node:fs';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ServerCache } from '#src/client/cache.ts';
 import { createClock } from '#src/drivers/clock.ts';

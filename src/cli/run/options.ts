@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { inspect } from 'node:util';
 import type { KubeObject } from '#src/api/object.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { manifestFilesIn, readTextFile } from '#src/host/user-files.ts';
 import { extractManifestObjects, missingManifestFields } from '#src/lab/story/manifests.ts';
@@ -31,7 +31,7 @@ export interface TestClusterManifest {
   origin: string;
 }
 
-/** Validates the options and applies their defaults. Faults: TEST_CLUSTER_OPTION. */
+/** Validates the options and applies their defaults. @throws TEST_CLUSTER_OPTION. */
 export function parseTestClusterOptions(given: unknown): TestClusterOptions {
   if (!isRecord(given))
     throw wrong(`options are ${inspect(given)}; they must be an object such as { apply: ['crds'] }`);
@@ -122,4 +122,4 @@ function logFileOf(log: unknown): string {
   }
 }
 
-const wrong = (message: string): Fault => new Fault('TEST_CLUSTER_OPTION', message, 'never');
+const wrong = (message: string): KontikiError => new KontikiError('TEST_CLUSTER_OPTION', message, 'never');

@@ -4,7 +4,7 @@
 import { execFile } from 'node:child_process';
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { CLIENT_NODE_LABEL, NO_FAULTS_LABEL } from '#src/base/fault-targets.ts';
@@ -25,8 +25,8 @@ const PORT_TAKEN = /EADDRINUSE|CLI_PORT_TAKEN/;
 const CONFIG = { telemetry: false, times: { nodeGraceMs: 40_000, podEvictionMs: 300_000 } };
 
 /**
- * Starts the cluster. If the start is interrupted, its nodes have been stopped by the time this rejects. Faults:
- * TEST_CLUSTER_NODES.
+ * Starts the cluster. If the start is interrupted, its nodes have been stopped by the time this rejects.
+ * @throws TEST_CLUSTER_NODES.
  */
 export async function startRealTestClusterNodes(
   data: string,
@@ -74,11 +74,12 @@ async function reserveNode({ api }: StartedTestCluster, name: string): Promise<v
   };
   const { code } = await api.send('PATCH', `/api/v1/nodes/${name}`, patch, 'application/merge-patch+json');
   if (code !== 200)
-    throw new Fault('TEST_CLUSTER_NODES', `${name} was not reserved for the clients: status ${code}`, 'later');
+    throw new KontikiError('TEST_CLUSTER_NODES', `${name} was not reserved for the clients: status ${code}`, 'later');
 }
 
 /**
- * Stops the nodes and their containers, and appends the nodes' logs to `log`. Faults: TEST_CLUSTER_NODES, RUNTIME_*.
+ * Stops the nodes and their containers, and appends the nodes' logs to `log`.
+ * @throws TEST_CLUSTER_NODES, RUNTIME_*.
  */
 export async function removeRealTestClusterNodes(data: string, log: string | undefined): Promise<void> {
   const layout = clusterFileLayoutOf(data);
@@ -100,7 +101,12 @@ function kontiki(args: string[], signal?: AbortSignal): Promise<void> {
       if (error === null) resolve();
       else
         reject(
-          new Fault('TEST_CLUSTER_NODES', withoutProgress(stderr).trim() || errorMessageOf(error), 'later', error),
+          new KontikiError(
+            'TEST_CLUSTER_NODES',
+            withoutProgress(stderr).trim() || errorMessageOf(error),
+            'later',
+            error,
+          ),
         );
     });
     signal?.addEventListener('abort', interrupt);

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { type ConsensusSimCase, type ConsensusSimResult, randomConsensusSimCase } from '#src/sim/consensus/run.ts';
 import { withCanonicalFaultNames } from '#src/sim/consensus/faults.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { SeedEvidence } from '#src/lab/simulated/seed-evidence.ts';
 import { shrinkConsensusCase } from '#src/sim/consensus/shrink.ts';
 import { runConsensusCase } from '#src/lab/real/simulation/consensus-case.ts';
@@ -120,7 +120,8 @@ const KNOBS: Partial<Record<keyof ConsensusSimCase['knobs'], 'number' | 'object'
 };
 
 /**
- * Reads a recorded consensus test case from a file. Faults: UsageError if the file is missing or contains no test case.
+ * Reads a recorded consensus test case from a file.
+ * @throws UsageError if the file is missing or contains no test case.
  */
 export async function readConsensusCaseFile(path: string): Promise<ConsensusSimCase> {
   let read: unknown;
@@ -133,7 +134,8 @@ export async function readConsensusCaseFile(path: string): Promise<ConsensusSimC
 }
 
 /**
- * Validates a parsed consensus test case. `name` is what error messages call it. Faults: UsageError if it is invalid.
+ * Validates a parsed consensus test case. `name` is what error messages call it.
+ * @throws UsageError if it is invalid.
  */
 export function parseConsensusCase(read: unknown, name: string): ConsensusSimCase {
   const found = (read as { case?: unknown } | null)?.case ?? read ?? {};

@@ -5,7 +5,7 @@
  */
 import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { tellCounterexample } from '#src/lab/exhaustive/exhaustive.ts';
 import { searchForMutants } from '#src/lab/exhaustive/mutants.ts';
 import { describeChartCoverage, evidenceOfSearch } from '#src/lab/exhaustive/search-evidence.ts';
@@ -415,7 +415,7 @@ async function shrinkFinding(
   return { saved: found, told: { cause: rule, message: `${rule}: ${message}`, lines } };
 }
 
-/** Reads a saved case. Flags replace parts of its code under test, so that a fix can be tried. Faults: UsageError. */
+/** Reads a saved case. Flags replace parts of its code under test, so that a fix can be tried. @throws UsageError. */
 export async function readCaseToReplay(path: string, flags: ParsedFlags): ReturnType<typeof readSavedSimulationCase> {
   const given = codeOf(flags);
   const saved = await readSavedSimulationCase(path);

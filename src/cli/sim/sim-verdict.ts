@@ -18,7 +18,7 @@ export interface SimResult extends Pick<ExperimentReport, 'json' | 'saved'> {
 
 export type PrintLine = (line: string) => void;
 
-/** Returns the exit code. Faults: UsageError for a report that cannot be written, before `play` is called. */
+/** Returns the exit code. @throws UsageError for a report that cannot be written, before `play` is called. */
 export async function playToSimVerdict(
   flags: ParsedFlags,
   play: (print: PrintLine) => Promise<SimResult>,

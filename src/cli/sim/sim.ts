@@ -5,7 +5,7 @@
  * replays it.
  * Read next: event-loop.ts, consensus.ts; search.ts for `--search`.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { readFederationCrds } from '#src/host/manifests.ts';
 import { findingsOfMissedMarks, SeedEvidence } from '#src/lab/simulated/seed-evidence.ts';

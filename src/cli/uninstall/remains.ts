@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { existsSync, lstatSync, readdirSync, realpathSync, rmdirSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import { DEFAULT_CNI_DIRECTORIES, installedCniPluginFiles } from '#src/drivers/cri/cni.ts';
 import { connectDockerEngine } from '#src/drivers/docker/engine.ts';
@@ -122,7 +122,7 @@ function dataPart(directory: string, foreign: readonly string[]): UninstallItem 
       // disk.
       const mounted = listMountPoints().find(({ path }) => path.startsWith(`${realpathSync(directory)}/`));
       if (mounted !== undefined)
-        throw new Fault(
+        throw new KontikiError(
           'CLI_NOT_CLEAN',
           `${mounted.path} is still mounted; unmount it, and repeat the command`,
           'later',
@@ -187,7 +187,7 @@ function programParts(ofUnits: readonly string[]): UninstallItem[] {
 
 async function purgePackage(): Promise<void> {
   await promisify(execFile)('dpkg', ['--purge', 'kontiki']).catch((error: unknown) => {
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NOT_CLEAN',
       `all else is removed, but not the package: ${errorMessageOf(error)}`,
       'later',

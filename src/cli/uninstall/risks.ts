@@ -5,7 +5,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { BackupStatusRecord } from '#src/backups/record.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { parseSingleYamlDocument } from '#src/base/yaml-document.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';

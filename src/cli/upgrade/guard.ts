@@ -3,7 +3,7 @@
  * and it has handed over leadership. A missing answer never passes.
  * Read next: health.ts (when the cluster can spare a server).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { readAdminCredentials, requestWithFailover, sendRequestToNode } from '#src/local/admin.ts';
@@ -45,7 +45,7 @@ export async function observeOwnNode(layout: ClusterFileLayout): Promise<OwnNode
   return { state: (await dataDirectoryHolderPid(layout.directory)) === undefined ? 'stopped' : 'silent' };
 }
 
-/** Waits until the node has answered or stopped. Only with --force may it stay silent. Faults: CLI_NO_ANSWER. */
+/** Waits until the node has answered or stopped. Only with --force may it stay silent. @throws CLI_NO_ANSWER. */
 export async function waitForOwnNode({ layout, waitMs, isForced, printStep }: UpgradeGuard): Promise<OwnNode> {
   const first = await observeOwnNode(layout);
   if (first.state !== 'silent') return first;
@@ -59,13 +59,14 @@ export async function waitForOwnNode({ layout, waitMs, isForced, printStep }: Up
     });
   } catch (error) {
     const message = `${silence}, so the cluster may need its vote; nothing was changed; to restart it anyway, add --force`;
-    throw new Fault('CLI_NO_ANSWER', message, 'later', error);
+    throw new KontikiError('CLI_NO_ANSWER', message, 'later', error);
   }
 }
 
 /**
  * Waits until the cluster can spare this server, and transfers leadership away from it, so that no write waits for an
- * election. Faults: CLI_UNHEALTHY, and those of the transfer.
+ * election.
+ * @throws CLI_UNHEALTHY, and those of the transfer.
  */
 export async function prepareServerRestart(guard: UpgradeGuard, { replica, name }: KontikiNodeStatus): Promise<void> {
   const { layout, isForced, printStep } = guard;
@@ -86,7 +87,7 @@ export async function prepareServerRestart(guard: UpgradeGuard, { replica, name 
   }
 }
 
-/** Faults: CLI_UNHEALTHY, which says what is wrong, followed by `consequence`. */
+/** @throws CLI_UNHEALTHY, which says what is wrong, followed by `consequence`. */
 export async function waitForHealthyCluster(
   { layout, waitMs, printStep }: UpgradeGuard,
   consequence: string,
@@ -100,6 +101,6 @@ export async function waitForHealthyCluster(
       return last === undefined ? safety : undefined;
     });
   } catch (error) {
-    throw new Fault('CLI_UNHEALTHY', `${last ?? errorMessageOf(error)}; ${consequence}`, 'later', error);
+    throw new KontikiError('CLI_UNHEALTHY', `${last ?? errorMessageOf(error)}; ${consequence}`, 'later', error);
   }
 }

@@ -15,7 +15,7 @@ import {
   rmSync,
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { DEBIAN_COMMAND_PATH, DEBIAN_PROGRAM_DIRECTORY } from '#src/local/unit.ts';
 import type { ReleaseFile } from './release-file.ts';
 
@@ -28,12 +28,12 @@ interface Installed {
 }
 
 /**
- * Identifies the installed program. Faults: CLI_NOT_INSTALLED for a checkout or an npm package, which are upgraded
- * differently.
+ * Identifies the installed program.
+ * @throws CLI_NOT_INSTALLED for a checkout or an npm package, which are upgraded differently.
  */
 export function installedProgram(file = process.env['KONTIKI_FILE']): Installed {
   if (file === undefined)
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NOT_INSTALLED',
       "this program was not installed as a single file or a Debian package; see 'From a checkout' in docs/upgrade.md",
       'never',
@@ -45,10 +45,10 @@ export function installedProgram(file = process.env['KONTIKI_FILE']): Installed 
   };
 }
 
-/** Installs the release and returns a function that rolls back to the previous release. Faults: CLI_CANNOT_INSTALL. */
+/** Installs the release and returns a function that rolls back to the previous release. @throws CLI_CANNOT_INSTALL. */
 export async function installRelease({ file, form }: Installed, release: ReleaseFile): Promise<() => void> {
   if (form !== release.form)
-    throw new Fault(
+    throw new KontikiError(
       'CLI_CANNOT_INSTALL',
       `${file} is ${form === 'package' ? 'of the Debian package' : 'one file'}, and ${release.path} is ${form === 'package' ? 'one file' : 'a package'}; use the same form as the installed program`,
       'never',
@@ -73,7 +73,7 @@ function replaceFile(file: string, source: string): () => void {
   } catch (error) {
     rmSync(next, { force: true });
     const message = `${file} cannot be replaced: ${(error as Error).message}; nothing was changed`;
-    throw new Fault('CLI_CANNOT_INSTALL', message, 'never', error);
+    throw new KontikiError('CLI_CANNOT_INSTALL', message, 'never', error);
   }
   return () => renameSync(before, file);
 }
@@ -91,7 +91,12 @@ async function installPackage(path: string): Promise<() => void> {
       if (error === null) done();
       else
         fail(
-          new Fault('CLI_CANNOT_INSTALL', `dpkg refuses ${path}: ${stderr.trim() || error.message}`, 'never', error),
+          new KontikiError(
+            'CLI_CANNOT_INSTALL',
+            `dpkg refuses ${path}: ${stderr.trim() || error.message}`,
+            'never',
+            error,
+          ),
         );
     });
   });

@@ -10,7 +10,7 @@ import { findProgramCommit } from '#src/host/commit.ts';
 import type { DoctorReport } from '#src/health/examination.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
 import { formatTextTable } from '../help.ts';
-import { getIfExists, noNodeRespondsFault, requestWithFailover } from '#src/local/admin.ts';
+import { getIfExists, noNodeRespondsError, requestWithFailover } from '#src/local/admin.ts';
 import type { ClusterFileLayout, ClusterTopology } from '#src/local/layout.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '#src/local/view.ts';
 import { formatDiagnosticLines, groupDiagnosticsByHosts } from '../machine/findings.ts';
@@ -53,7 +53,7 @@ export async function showUpgradePlan(
 ): Promise<number> {
   const view = await fetchClusterStatusView(layout, shape);
   if (view.voice === undefined)
-    throw noNodeRespondsFault(
+    throw noNodeRespondsError(
       layout,
       shape,
       [...view.troubles].map(([name, why]) => `${name}: ${why}`),

@@ -8,7 +8,7 @@ import { chmodSync, closeSync, createReadStream, mkdtempSync, openSync, readSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 
 const HEAD_BYTES = 8192;
 const MARK = '#### the program ####\n';
@@ -27,7 +27,7 @@ export interface ReleaseFile {
   commandVersionMax: number;
 }
 
-/** Reads and verifies a release file. Faults: CLI_NO_RELEASE, which says what is wrong with the file. */
+/** Reads and verifies a release file. @throws CLI_NO_RELEASE, which says what is wrong with the file. */
 export async function readRelease(path: string): Promise<ReleaseFile> {
   const head = headOf(path);
   const form = head.startsWith('!<arch>\n') ? 'package' : 'executable';
@@ -37,8 +37,8 @@ export async function readRelease(path: string): Promise<ReleaseFile> {
   return { path, form, version, commandVersionMax: Number(max) };
 }
 
-const refused = (path: string, why: string, cause?: unknown): Fault =>
-  new Fault('CLI_NO_RELEASE', `${path}: ${why}; nothing was changed`, 'never', cause);
+const refused = (path: string, why: string, cause?: unknown): KontikiError =>
+  new KontikiError('CLI_NO_RELEASE', `${path}: ${why}; nothing was changed`, 'never', cause);
 
 function headOf(path: string): string {
   let file: number | undefined;

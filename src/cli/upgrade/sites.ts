@@ -2,7 +2,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { loginSecretKeysOf, NGINX_ANNOTATION_PREFIX } from '#src/network/ingress/annotations.ts';
 import { INGRESS_CONTROLLER_NAME } from '#src/network/ingress/classes.ts';
 import { GATEWAY_API_GROUP, GATEWAY_CONTROLLER_NAME } from '#src/network/ingress/gateway/objects.ts';

@@ -9,7 +9,7 @@ import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import { PODS, type ResourceRef } from '#src/api/resources.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { HttpHeaders, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import {
   type Client,
@@ -33,7 +33,7 @@ export interface RemoteApiRequest {
   body?: Uint8Array;
 }
 
-/** Sends a request to a server and resolves once the response head has arrived. Faults: AGENT_NO_SERVER, WIRE_*. */
+/** Sends a request to a server and resolves once the response head has arrived. @throws AGENT_NO_SERVER, WIRE_*. */
 export type SendRemoteApiRequest = (request: RemoteApiRequest) => Promise<HttpStreamingResponse>;
 
 /** The maximum number of a batch's writes that are in flight at once. */
@@ -152,7 +152,7 @@ function requestOf(write: Write, options: WriteOptions): { method: string; url: 
       return { method: 'POST', url, body: { apiVersion: 'policy/v1', kind: 'Eviction', ...eviction } };
     }
     case 'bind':
-      throw new Fault('AGENT_NO_BINDING', 'only the scheduler, which runs on servers, binds Pods', 'never');
+      throw new KontikiError('AGENT_NO_BINDING', 'only the scheduler, which runs on servers, binds Pods', 'never');
   }
 }
 
@@ -225,7 +225,7 @@ async function wholeOf(answer: HttpStreamingResponse): Promise<Uint8Array> {
     bytes += part.length;
     if (bytes > ANSWER_BYTES_MAX) {
       answer.cancel();
-      throw new Fault('HTTP_BODY_TOO_LARGE', `an answer of more than ${ANSWER_BYTES_MAX} bytes`, 'never');
+      throw new KontikiError('HTTP_BODY_TOO_LARGE', `an answer of more than ${ANSWER_BYTES_MAX} bytes`, 'never');
     }
     parts.push(part);
   }

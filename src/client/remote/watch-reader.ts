@@ -2,7 +2,7 @@
 import type { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import type { ObjectWatch, WatchEvent } from '../client.ts';
 
@@ -81,7 +81,7 @@ function linesOf(answer: HttpStreamingResponse): () => Promise<Uint8Array | unde
         return line;
       }
       if (rest.length > LINE_BYTES_MAX)
-        throw new Fault('AGENT_WATCH', `an event of more than ${LINE_BYTES_MAX} bytes`, 'never');
+        throw new KontikiError('AGENT_WATCH', `an event of more than ${LINE_BYTES_MAX} bytes`, 'never');
       from = rest.length;
       const part = await answer.read();
       if (part === undefined) return undefined;

@@ -1,5 +1,5 @@
 /** Appends and commits log entries (Raft §5.4.2), and carries out membership changes (§6). */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import {
   changedVoters,
   encodeConfiguration,

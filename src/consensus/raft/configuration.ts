@@ -1,5 +1,5 @@
 /** Pure functions on Raft configurations: quorums, the configuration after a change, and the encoding in the log. */
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import type { ConfigurationChange, NodeId, RaftConfiguration } from './types.ts';
 
 export const MEMBERS_MAX = 64;
@@ -79,11 +79,12 @@ export function leaveJoint(configuration: RaftConfiguration): RaftConfiguration 
 }
 
 function refuse(message: string): never {
-  throw new Fault('RAFT_BAD_CHANGE', message, 'never');
+  throw new KontikiError('RAFT_BAD_CHANGE', message, 'never');
 }
 
 /**
- * Returns the configuration after a change. Faults: RAFT_BAD_CHANGE.
+ * Returns the configuration after a change.
+ * @throws RAFT_BAD_CHANGE.
  *
  * Any change of the voter set goes through a joint configuration, in which elections and commits need a majority of
  * both the old and the new voters (Raft §6). Members adopt a configuration at different times, so with a direct switch

@@ -3,7 +3,7 @@
  * state: elections.ts, leading.ts, replication.ts. safeguards.ts has the decisions on which safety depends. Nothing
  * outside this folder sees the state.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { hasQuorum } from './configuration.ts';
 import { createTornWriteDoubt, type TornWriteDoubt } from './doubt.ts';
 import type { RaftLog } from './log.ts';

@@ -2,7 +2,7 @@
  * Checks Raft's invariants: for one node after every step (also in production), and for a whole cluster (in the
  * simulator, which sees all nodes at once).
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { hasQuorum, isVoter } from './configuration.ts';
 import type { RaftCoreState } from './core.ts';
 import type { NodeId } from './types.ts';

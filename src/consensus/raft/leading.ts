@@ -2,7 +2,7 @@
  * The leader's work: it starts its term, sends entries and heartbeats, handles the members' responses, and transfers
  * leadership (thesis §3.10).
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { advanceCommit, appendLeaderEntries, continueMembershipChange } from './committing.ts';
 import { isJoint } from './configuration.ts';
 import { answerReads, confirmReads, holdsLease } from './confirming.ts';

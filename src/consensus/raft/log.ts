@@ -2,7 +2,7 @@
  * The in-memory part of the Raft log: all entries after the last snapshot.
  * Invariants: indexes are consecutive; terms never decrease; committed entries are never truncated.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { decodeConfiguration, EMPTY_CONFIGURATION } from './configuration.ts';
 import type { RaftConfiguration, RaftEntry, SnapshotMeta } from './types.ts';
 

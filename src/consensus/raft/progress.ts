@@ -1,5 +1,5 @@
 /** The leader's view of one member's log, and the state of replication to that member. */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 
 /**
  * The replication state of one member.

@@ -9,7 +9,7 @@
  * elections.ts, leading.ts (with replication.ts, progress.ts, configuration.ts). safeguards.ts has the decisions on
  * which safety depends, invariants.ts checks the invariants, and docs/developers/internals.md describes a failover.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import {
   acceptReplicatedEntries,
   advanceCommit,
@@ -187,7 +187,8 @@ export class Raft extends RaftView {
   }
 
   /**
-   * Proposes a membership change. Faults: RAFT_BAD_CHANGE.
+   * Proposes a membership change.
+   * @throws RAFT_BAD_CHANGE.
    *
    * Only one change may be in progress, and only after an entry of the current term is committed. A configuration takes
    * effect as soon as it is appended, so an uncommitted change from an earlier leader may be in force on members that

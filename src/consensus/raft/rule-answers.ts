@@ -2,7 +2,7 @@
  * Validates the return values of an experiment's Raft rules (docs/own-protocol.md). An invalid value is
  * reported with the rule's name.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { formatUserValue } from '#src/base/shape.ts';
 import type { Member, RaftRules } from './rules.ts';
@@ -39,12 +39,12 @@ type AnyRule = (member: Member, ...more: unknown[]) => unknown;
 
 /**
  * Wraps the Raft rules so that their return values are validated. If a rule throws or returns an invalid value, the
- * wrapper throws a Fault RAFT_RULE with the rule's name, the calling member and the value. The callback `tell` also
+ * wrapper throws a KontikiError RAFT_RULE with the rule's name, the calling member and the value. The callback `tell` also
  * receives the fault, because it may be turned into another error as it propagates.
  */
 export function checkedRules(
   rules: Partial<RaftRules> | undefined,
-  tell: (fault: Fault) => void = () => undefined,
+  tell: (fault: KontikiError) => void = () => undefined,
 ): Partial<RaftRules> {
   const given = Object.entries(rules ?? {}).filter(([, rule]) => rule !== undefined);
   return Object.fromEntries(
@@ -52,10 +52,10 @@ export function checkedRules(
   ) as Partial<RaftRules>;
 }
 
-function checked(name: keyof RaftRules, rule: AnyRule, tell: (fault: Fault) => void): AnyRule {
+function checked(name: keyof RaftRules, rule: AnyRule, tell: (fault: KontikiError) => void): AnyRule {
   const { isRight, words } = WANTED[name];
   const refuse = ({ id }: Member, what: string, cause?: unknown): never => {
-    const fault = new Fault('RAFT_RULE', `${id}: ${FIXED_TEXTS.raftRuleFailed} ${name} ${what}`, 'never', cause);
+    const fault = new KontikiError('RAFT_RULE', `${id}: ${FIXED_TEXTS.raftRuleFailed} ${name} ${what}`, 'never', cause);
     tell(fault);
     throw fault;
   };
@@ -65,7 +65,7 @@ function checked(name: keyof RaftRules, rule: AnyRule, tell: (fault: Fault) => v
       given = rule(member, ...more);
     } catch (error) {
       // An inner wrapper has already reported this rule's error.
-      if (isFault(error, 'RAFT_RULE')) throw error;
+      if (isKontikiError(error, 'RAFT_RULE')) throw error;
       return refuse(member, `threw: ${errorMessageOf(error)}`, error);
     }
     if (isRight(given)) return given;

@@ -6,7 +6,7 @@
  */
 import { MEMBERS_MAX, REASON_LENGTH_MAX, REMOVED_MAX } from '#src/consensus/raft/configuration.ts';
 import type { RaftMessage, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import {
   type FieldChecks,
   findInvalidField,
@@ -168,7 +168,7 @@ const SNAPSHOT: FieldChecks = {
 };
 
 function refuse(what: string, field: string): never {
-  throw new Fault(
+  throw new KontikiError(
     'REPLICA_MESSAGE',
     `${what} is malformed: field '${field}' is missing or not what it must be`,
     'never',
@@ -204,7 +204,12 @@ export function validateProposalMessage(value: unknown): ProposalMessage {
   try {
     for (const item of message.items) checkEncodedBatchItem(item, message.version ?? 1);
   } catch (error) {
-    throw new Fault('REPLICA_MESSAGE', `an item of a proposal is malformed: ${errorMessageOf(error)}`, 'never', error);
+    throw new KontikiError(
+      'REPLICA_MESSAGE',
+      `an item of a proposal is malformed: ${errorMessageOf(error)}`,
+      'never',
+      error,
+    );
   }
   return message;
 }

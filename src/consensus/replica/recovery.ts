@@ -1,5 +1,5 @@
 /** Reads a replica's files from disk, and builds its log, state machine and Raft core from them. */
-import { type Fault, isFault } from '#src/base/fault.ts';
+import { type KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import {
@@ -60,7 +60,7 @@ export interface ReplicaOptions {
    * Called when the replica has stopped itself because its disk failed or an entry could not be applied. The process
    * should exit.
    */
-  onFatal: (fault: Fault) => void;
+  onFatal: (fault: KontikiError) => void;
 }
 
 /** The log, store and Raft core as recovered from disk at startup. */
@@ -72,8 +72,8 @@ export interface RecoveredReplica {
 }
 
 /**
- * Recovers a replica's state from disk without starting it. Checkers use it to see what a restart would find. Faults:
- * those of openWal.
+ * Recovers a replica's state from disk without starting it. Checkers use it to see what a restart would find.
+ * @throws those of openWal.
  */
 export async function recoverReplica(
   options: Omit<ReplicaOptions, 'ports' | 'peers' | 'onFatal'> & {
@@ -157,7 +157,7 @@ async function openAndRestore(
     await restoreStore(opened.wal, store, opened.recovered);
     return opened;
   } catch (error) {
-    if (!isFault(error, 'WAL_CORRUPT')) throw error;
+    if (!isKontikiError(error, 'WAL_CORRUPT')) throw error;
   }
   await opened.wal.close();
   const repaired = await openWal({ ...options, repair: { distrustSnapshots: true } });

@@ -16,7 +16,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { Wal } from '#src/consensus/wal/wal.ts';
 import { RaftDriver } from './consensus/consensus.ts';
@@ -91,8 +91,8 @@ export interface Replica {
 }
 
 /**
- * Recovers a replica from disk; it joins the group once `start` is called. Faults: those of openWal (WAL_CORRUPT,
- * WAL_FOREIGN …).
+ * Recovers a replica from disk; it joins the group once `start` is called.
+ * @throws those of openWal (WAL_CORRUPT, WAL_FOREIGN …).
  */
 export async function createReplica(options: ReplicaOptions): Promise<Replica> {
   const found = await recoverReplica(options);
@@ -117,7 +117,7 @@ class Member implements Replica, ReplicaContext {
   readonly reads: ReplicaReader;
   readonly state: ReplicaStateMachine;
   readonly members: MembershipManager;
-  readonly #onFatal: (fault: Fault) => void;
+  readonly #onFatal: (fault: KontikiError) => void;
   /** The reason why an earlier process distrusted its state, or undefined if it did not. */
   readonly #diverged: string | undefined;
   #stage: 'created' | 'running' | 'stopped' = 'created';
@@ -182,7 +182,7 @@ class Member implements Replica, ReplicaContext {
   async stop({ transfer }: { transfer: boolean }): Promise<void> {
     if (this.#stage === 'stopped') return;
     if (transfer) await this.handOver();
-    this.#halt(new Fault('REPLICA_STOPPED', `the replica of ${this.self} stopped`, 'elsewhere'));
+    this.#halt(new KontikiError('REPLICA_STOPPED', `the replica of ${this.self} stopped`, 'elsewhere'));
     const closed = this.#closeLog().catch((error: unknown) => {
       this.log.warn('failed to close the Raft log', { error: errorMessageOf(error) });
     });
@@ -206,12 +206,12 @@ class Member implements Replica, ReplicaContext {
     if (this.#stage === 'stopped') return;
     this.log.error('stopping Raft on this node after a fatal error', { error: errorMessageOf(error) });
     const message = `the replica of ${this.self} stops: ${errorMessageOf(error)}`;
-    const fault = new Fault('REPLICA_FAILED', message, 'elsewhere', error);
+    const fault = new KontikiError('REPLICA_FAILED', message, 'elsewhere', error);
     this.#halt(fault);
     this.#onFatal(fault);
   }
 
-  #halt(fault: Fault): void {
+  #halt(fault: KontikiError): void {
     this.#stage = 'stopped';
     this.consensus.stop();
     this.state.stop();

@@ -2,7 +2,7 @@
  * A growable byte writer and a bounds-checked reader, for the formats of log entries and snapshots. Numbers are little
  * endian or LEB128.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: false, ignoreBOM: true });

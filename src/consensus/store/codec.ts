@@ -12,7 +12,7 @@
  * means that every member can read values that are stored encrypted (`ENCRYPTION_MARKER_KEY` in command.ts). Items are
  * length-prefixed, so that a leader can concatenate the proposers' encoded items without decoding them.
  */
-import { Fault, assert, assertUnreachable } from '#src/base/fault.ts';
+import { KontikiError, assert, assertUnreachable } from '#src/base/errors.ts';
 import { ByteReader, ByteWriter, type ByteArena } from './bytes.ts';
 import type { StoreCommand, StoreCommandVersion, Transaction, TransactionBatchItem } from '#src/base/store/command.ts';
 import { PROPOSER_SEQUENCE_MAX } from './sessions.ts';
@@ -177,7 +177,7 @@ function checkCommandVersion(version: number, { min, max }: CommandVersionRange)
     version > max
       ? ['too old for this cluster: a log', 'run a newer release on this node']
       : ['too new for this log: an', 'run an older release once, until it has saved a snapshot'];
-  throw new Fault(
+  throw new KontikiError(
     'COMMAND_VERSION',
     `this node is ${which} entry has command version ${version}, this release supports ${min} to ${max}; ${remedy}`,
     'never',
@@ -185,7 +185,8 @@ function checkCommandVersion(version: number, { min, max }: CommandVersionRange)
 }
 
 /**
- * Decodes a log entry's command. Faults: COMMAND_VERSION if this release does not support its version; the replica must
+ * Decodes a log entry's command.
+ * @throws COMMAND_VERSION if this release does not support its version; the replica must
  * then stop rather than skip the entry (docs/developers/raft-traps.md A3.21). An unknown command type is an assertion
  * failure.
  */

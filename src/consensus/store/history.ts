@@ -2,7 +2,7 @@
  * The retained events in revision order. Every revision is exactly one event, so an event's position is found by
  * subtraction. Compaction removes events from the front, a few at a time.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { KeyVersionEvent } from './version.ts';
 
 /** The array is shifted down once at least this many slots at its front are empty and they make up most of it. */

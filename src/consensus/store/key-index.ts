@@ -2,7 +2,7 @@
  * The store's ordered key index: a list of sorted chunks in code-unit order. Each chunk counts its live keys and their
  * bytes, so a sum over a range costs one step per chunk. A separate Map serves single-key lookups.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { storeEntrySizeBytes, type StoreKey } from '#src/base/store/command.ts';
 import type { IndexedKey, KeyVersion } from './version.ts';
 

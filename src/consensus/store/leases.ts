@@ -4,7 +4,7 @@
  * clock and proposes a revocation that is conditional on its term and on that index. So the log order alone decides the
  * outcome.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { LeaseId, StoreKey } from '#src/base/store/command.ts';
 
 /** The maximum number of leases in the store. Granting a further lease fails. */

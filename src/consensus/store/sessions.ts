@@ -8,7 +8,7 @@
  * an outcome is answered `unknown` and never executed. Everything, including what is forgotten, is decided by the log
  * order, so all replicas agree.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { BatchItemOutcome } from '#src/base/store/command.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { readBatchItemOutcome, UNKNOWN_BATCH_ITEM_OUTCOME, writeBatchItemOutcome } from './outcome.ts';

@@ -8,7 +8,7 @@
  * The format's version is the cluster's command version, so a release can install any snapshot whose commands it can
  * apply. Version 2 adds the command version to the header, and leases.
  */
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { type CommandVersionRange, STORE_COMMAND_VERSIONS } from './codec.ts';
 import type { StoreKey } from '#src/base/store/command.ts';
@@ -54,7 +54,7 @@ export interface StoreSnapshot {
   /**
    * Yields the encoded state in chunks of at most 256 KiB, some of them short or empty. It can be read only once, and
    * reaching the end releases the snapshot. Each chunk takes a few ms, and entries may be applied between chunks.
-   * Faults: STATE_ROTTEN if a value fails its checksum.
+   * @throws STATE_ROTTEN if a value fails its checksum.
    */
   chunks(): Generator<Uint8Array, void, void>;
   /** Releases the snapshot early. Until this call or the last chunk, compaction frees no memory. Idempotent. */
@@ -207,8 +207,8 @@ function* records(capture: StoreStateCapture, out: ByteWriter): Generator<boolea
  * Creates the fault for a value that fails its checksum. A snapshot with such a value would spread it to other nodes,
  * or be the only copy after a restart.
  */
-function rotten(key: StoreKey, { modRevision }: KeyVersion): Fault {
-  return new Fault(
+function rotten(key: StoreKey, { modRevision }: KeyVersion): KontikiError {
+  return new KontikiError(
     'STATE_ROTTEN',
     `the value of ${key} of revision ${modRevision} is not what was written: its bytes do not fit their checksum; ` +
       'the memory of this machine may be faulty',
@@ -381,13 +381,13 @@ export class StoreSnapshotReader {
 }
 
 /**
- * Checks the snapshot's format version. Faults: SNAPSHOT_VERSION if it is newer or older than the versions that this
- * release can read.
+ * Checks the snapshot's format version.
+ * @throws SNAPSHOT_VERSION if it is newer or older than the versions that this release can read.
  */
 function checkVersion(version: number, { min, max }: CommandVersionRange): void {
   if (version >= min && version <= max) return;
   const which = version > max ? 'too old' : 'too new';
-  throw new Fault(
+  throw new KontikiError(
     'SNAPSHOT_VERSION',
     `this node is ${which} for this cluster: the snapshot has version ${version}, this release supports ${min} to ${max}; ` +
       `run a${which === 'too old' ? ' newer' : 'n older'} release on this node`,

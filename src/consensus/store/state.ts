@@ -2,7 +2,7 @@
  * The store state of one replica, with the primitive writes on it. It is replaced as a whole when a snapshot is
  * installed.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { StoreKey } from '#src/base/store/command.ts';
 import { mixNumberIntoHash, mixStringIntoHash, STATE_HASH_SEED } from './hash.ts';
 import { StoreEventHistory } from './history.ts';

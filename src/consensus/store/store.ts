@@ -5,7 +5,7 @@
  * Read next: command.ts (the commands), view.ts (the read interface), state.ts (the stored data), transaction.ts,
  * version.ts, watch.ts, snapshot.ts.
  */
-import { assert, assertUnreachable, Fault } from '#src/base/fault.ts';
+import { assert, assertUnreachable, KontikiError } from '#src/base/errors.ts';
 import { type CommandVersionRange, STORE_COMMAND_VERSIONS } from './codec.ts';
 import {
   type BatchItemOutcome,
@@ -32,7 +32,7 @@ import type { ProposerSession } from './sessions.ts';
 import { captureStoreSnapshot, StoreSnapshotReader } from './snapshot.ts';
 import type { StoreSnapshot } from './snapshot.ts';
 import { executeTransaction } from './transaction.ts';
-import { storeCompactedFault, type WatchHub } from './watch.ts';
+import { storeCompactedError, type WatchHub } from './watch.ts';
 
 export { StoreSnapshotReader } from './snapshot.ts';
 export { STORE_PLANTED_BUGS, type StorePlantedBug } from './mutations.ts';
@@ -426,9 +426,9 @@ class MemoryStore implements KeyValueStore {
 
   #checkRevision(what: 'read' | 'watch', revision: number): void {
     const { compactedRevision, revision: newest } = this.#state;
-    if (revision < compactedRevision) throw storeCompactedFault(what, revision, compactedRevision);
+    if (revision < compactedRevision) throw storeCompactedError(what, revision, compactedRevision);
     if (revision > newest) {
-      throw new Fault(
+      throw new KontikiError(
         'STORE_FUTURE_REVISION',
         `${what} at revision ${revision}, the newest applied is ${newest}`,
         'later',

@@ -2,7 +2,7 @@
  * Encodes and decodes transactions, with their conditions and operations. Bytes from other members can be validated
  * without creating objects.
  */
-import { assert, assertUnreachable } from '#src/base/fault.ts';
+import { assert, assertUnreachable } from '#src/base/errors.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
 import type {
   StoreCommandVersion,

@@ -1,5 +1,5 @@
 /** Evaluates and executes one transaction atomically. */
-import { assertUnreachable } from '#src/base/fault.ts';
+import { assertUnreachable } from '#src/base/errors.ts';
 import type {
   LeaseId,
   StoreKey,

@@ -8,7 +8,7 @@
  * a client resumes from that revision. A watch first catches up from the history, at its reader's pace. Then it is
  * live, and events are pushed into its bounded queue. All watches share the same event objects.
  */
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import type { StoreEvent, StoreKey } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import { isRangeUnchangedSince } from './floors.ts';
@@ -25,13 +25,13 @@ const CATCH_UP_EVENTS_MAX = 1024;
 
 export type StoreWatchOptions = { from: StoreKey; to: StoreKey; afterRevision: number; queueBytesMax: number };
 
-type Waiter = { resolve: (events: StoreEvent[] | undefined) => void; reject: (fault: Fault) => void };
+type Waiter = { resolve: (events: StoreEvent[] | undefined) => void; reject: (fault: KontikiError) => void };
 
 /**
  * The phase of a watch. `catchingUp`: it reads the history from `cursor`. `live`: events are pushed to it. `ended`: it
  * was cancelled, or failed with `fault`.
  */
-type WatchPhase = { phase: 'catchingUp' } | { phase: 'live' } | { phase: 'ended'; fault: Fault | undefined };
+type WatchPhase = { phase: 'catchingUp' } | { phase: 'live' } | { phase: 'ended'; fault: KontikiError | undefined };
 
 export class WatchHub {
   readonly #live = new WatchRangeIndex<StoreWatchImpl>();
@@ -224,7 +224,7 @@ export class StoreWatchImpl implements StoreWatch {
     // Move the watch's progress back to `revision` first, or it would report all events of the new state as delivered.
     this.fallBehind(revision);
     this.#hub.mark('store: watch overtaken by compaction');
-    this.#end(storeCompactedFault('watch', revision, this.#hub.state.compactedRevision));
+    this.#end(storeCompactedError('watch', revision, this.#hub.state.compactedRevision));
   }
 
   #take(): StoreEvent[] {
@@ -264,10 +264,10 @@ export class StoreWatchImpl implements StoreWatch {
     const message =
       `the reader of the watch on [${this.from}, ${this.to}) is too slow: more than ${this.#queueBytesMax} bytes of ` +
       `events wait for it after revision ${this.progress()}; watch again from there`;
-    this.#end(new Fault('STORE_WATCH_OVERFLOW', message, 'later'));
+    this.#end(new KontikiError('STORE_WATCH_OVERFLOW', message, 'later'));
   }
 
-  #end(fault: Fault | undefined): void {
+  #end(fault: KontikiError | undefined): void {
     if (this.#phase.phase === 'ended') return;
     this.#cursor = this.progress();
     this.#hub.leave(this, this.#phase.phase);
@@ -283,8 +283,8 @@ export class StoreWatchImpl implements StoreWatch {
 }
 
 /** Creates the STORE_COMPACTED fault, worded for a `read` or a `watch`. */
-export function storeCompactedFault(what: 'read' | 'watch', revision: number, floor: number): Fault {
-  return new Fault(
+export function storeCompactedError(what: 'read' | 'watch', revision: number, floor: number): KontikiError {
+  return new KontikiError(
     'STORE_COMPACTED',
     `${what} at revision ${revision}, but history begins at ${floor}; list again`,
     'never',

@@ -4,7 +4,7 @@
  * usable.
  * Imports: ports, base.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 
 /** The kernel's smallest read unit. One bad sector makes this much unreadable. */
@@ -26,7 +26,7 @@ export interface BadSectorTolerantFile extends Pick<DiskFile, 'read' | 'size' | 
   readonly holes: readonly UnreadableRange[];
 }
 
-/** Opens a file for reading, tolerating bad sectors. Faults: those of the disk. */
+/** Opens a file for reading, tolerating bad sectors. @throws those of the disk. */
 export async function openToleratingBadSectors(disk: Disk, path: string): Promise<BadSectorTolerantFile> {
   const file = await disk.open(path);
   const holes: UnreadableRange[] = [];
@@ -38,7 +38,7 @@ export async function openToleratingBadSectors(disk: Disk, path: string): Promis
       try {
         return await file.read(offset, length);
       } catch (error) {
-        if (!isFault(error, 'DISK_IO')) throw error;
+        if (!isKontikiError(error, 'DISK_IO')) throw error;
         return await readAround(file, holes, { from: offset, to: Math.min(offset + length, await file.size()) });
       }
     },
@@ -69,7 +69,7 @@ async function readAround(file: DiskFile, holes: UnreadableRange[], part: Unread
     try {
       bytes.set(await file.read(from, Math.min(part.to, page + pageBytes) - from), from - part.from);
     } catch (error) {
-      if (!isFault(error, 'DISK_IO') || holes.length >= holesMax) throw error;
+      if (!isKontikiError(error, 'DISK_IO') || holes.length >= holesMax) throw error;
       holes.push({ from: page, to: page + pageBytes });
     }
   }

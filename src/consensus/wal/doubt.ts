@@ -6,7 +6,7 @@
  * marker". The marker survives any number of restarts, until the other members have shown that the batch contained no
  * acknowledged entry (raft/doubt.ts).
  */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
@@ -53,7 +53,7 @@ export async function saveTornWriteMarker(
   try {
     await writeWalMarker(place.disk, path, { index, term });
   } catch (error) {
-    if (!isFault(error, 'DISK_FULL')) throw error;
+    if (!isKontikiError(error, 'DISK_FULL')) throw error;
     place.log.warn('no disk space to record the index of an incomplete Raft log write', {
       error: errorMessageOf(error),
     });

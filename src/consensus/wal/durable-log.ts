@@ -5,7 +5,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { assert, errorMessageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/errors.ts';
 import type { WalBatchPart } from './batch.ts';
 import {
   type EncodedWalBatch,

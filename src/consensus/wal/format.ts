@@ -12,7 +12,7 @@
  * A batch never rewrites a sector that holds an acknowledged record, so a torn write cannot damage one.
  */
 import { crc32c } from '#src/base/crc32c.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 
 export const walFormatVersion = 1;

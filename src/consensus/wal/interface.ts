@@ -21,7 +21,8 @@ export interface WalSnapshotReader {
   sha256: string;
   /**
    * Yields verified blocks of at most 1 MiB, each in its own memory. A snapshot that is replaced meanwhile can still be
-   * read to its end. Faults: WAL_CORRUPT.
+   * read to its end.
+   * @throws WAL_CORRUPT.
    */
   read(): AsyncIterable<Uint8Array>;
 }
@@ -44,7 +45,7 @@ export interface Wal {
    * start above the snapshot, and leave no gap after the last entry. An entry at or below the last index replaces the
    * entry there and all later ones. Recovery finds either everything from a call or nothing. Calls made in one
    * event-loop turn, or during a sync, share the next sync.
-   * Faults: DISK_FULL (nothing from this call or from those queued after it is kept; the log continues once there is
+   * @throws DISK_FULL (nothing from this call or from those queued after it is kept; the log continues once there is
    * space), WAL_BUSY (too much is queued), WAL_FAILED (a write or sync failed, and the disk's content is unknown until
    * it is read again, so the process must exit), WAL_CLOSED.
    */
@@ -54,8 +55,8 @@ export interface Wal {
    * append a log record for it with the hard state. Only then are the older snapshot and the covered segments released.
    * Releasing them earlier would let a crash leave neither the entries nor a usable snapshot
    * (docs/developers/raft-traps.md A3.13). A snapshot at or below the current one is ignored. If the log has a
-   * different entry or none at `meta.index`, as with a snapshot from a leader, the log is emptied. Faults: as for
-   * `append`.
+   * different entry or none at `meta.index`, as with a snapshot from a leader, the log is emptied.
+   * @throws as for `append`.
    *
    * With an `offer`, the snapshot comes from a leader. Bytes received before a failure are kept for `partialSnapshot`,
    * and the next attempt's chunks must start with them. WAL_SNAPSHOT_MISMATCH means that the result has a different
@@ -71,8 +72,8 @@ export interface Wal {
   partialSnapshot(offer: SnapshotOffer): Promise<PartialSnapshot>;
   openSnapshot(): Promise<WalSnapshotReader | undefined>;
   /**
-   * Returns the disk space available to the log: what it and its snapshot occupy, plus the free space. Faults: those of
-   * the disk.
+   * Returns the disk space available to the log: what it and its snapshot occupy, plus the free space.
+   * @throws those of the disk.
    */
   spaceBytes(): Promise<number>;
   /** Releases the segments whose entries are all at or below both `index` and the snapshot. */

@@ -10,7 +10,7 @@
  * Imports: ports, base, ./format.ts. Writes nothing.
  */
 import { WAL_SAFEGUARDS, type WalContext } from './safeguards.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import {
   declaredWalRecordEnd,
   declaredLastEntryOfBatch,
@@ -35,7 +35,7 @@ export const TORN_WRITE_MESSAGE = 'truncated an incomplete write at the end of t
 /** The state of the log after its records were replayed. */
 export type ReplayedWalState = Pick<RecoveredWalContents, 'entries' | 'snapshot' | 'hardState'>;
 
-/** Reads and validates the whole log. Faults: WAL_CORRUPT, WAL_FOREIGN, WAL_VERSION, and those of the disk. */
+/** Reads and validates the whole log. @throws WAL_CORRUPT, WAL_FOREIGN, WAL_VERSION, and those of the disk. */
 export async function recoverWal(place: WalContext, names: string[]): Promise<RecoveredWalContents> {
   const found: RecoveredWalContents = {
     hardState: { currentTerm: 0, votedFor: undefined, commitIndex: 0 },
@@ -55,7 +55,7 @@ export async function recoverWal(place: WalContext, names: string[]): Promise<Re
   if ((place.safeguards ?? WAL_SAFEGUARDS).isMissing(found.epoch, synced.epoch)) {
     const last = found.segments.at(-1);
     place.mark?.('wal: damage told from a torn tail by the note');
-    throw walCorruptFault(place, {
+    throw walCorruptError(place, {
       segment: last === undefined ? 'segments' : walSegmentFileName(last.id),
       offset: found.end,
       index: lastIndexOf(found) + 1,
@@ -113,13 +113,13 @@ function checkHeader(place: WalContext, id: number, bytes: Uint8Array): WalSegme
   const header = decodeSegmentHeader(bytes);
   const segment = walSegmentFileName(id);
   if (header === undefined)
-    throw walCorruptFault(place, { segment, offset: 0, index: 0, why: 'its header does not validate' });
+    throw walCorruptError(place, { segment, offset: 0, index: 0, why: 'its header does not validate' });
   if (header.version > walFormatVersion) {
     const message = `${place.directory}/${segment} has format ${header.version}, this release reads up to ${walFormatVersion}`;
-    throw new Fault('WAL_VERSION', `${message}; run the newer release`, 'never');
+    throw new KontikiError('WAL_VERSION', `${message}; run the newer release`, 'never');
   }
   if (header.clusterId !== place.clusterId || header.nodeId !== place.nodeId) {
-    throw new Fault(
+    throw new KontikiError(
       'WAL_FOREIGN',
       `${place.directory} belongs to node ${header.nodeId} of cluster ${header.clusterId}, ` +
         `this is node ${place.nodeId} of cluster ${place.clusterId}; give each node a data directory of its own`,
@@ -127,7 +127,7 @@ function checkHeader(place: WalContext, id: number, bytes: Uint8Array): WalSegme
     );
   }
   if (header.segmentId !== id) {
-    throw walCorruptFault(place, {
+    throw walCorruptError(place, {
       segment,
       offset: 0,
       index: header.firstIndex,
@@ -156,11 +156,11 @@ function replaySegment(
       const index = lastIndexOf(found) + 1;
       const offset = position;
       if (ends !== undefined)
-        throw walCorruptFault(place, { segment, offset, index, why: 'a later segment follows it' });
+        throw walCorruptError(place, { segment, offset, index, why: 'a later segment follows it' });
       if (position === walSectorBytes)
-        throw walCorruptFault(place, { segment, offset, index, why: 'its first batch is damaged' });
+        throw walCorruptError(place, { segment, offset, index, why: 'its first batch is damaged' });
       if (isWalTailUnreadable(bytes, holes, { position, seed, chain }))
-        throw walCorruptFault(place, { segment, offset, index, why: 'the disk cannot read what follows' });
+        throw walCorruptError(place, { segment, offset, index, why: 'the disk cannot read what follows' });
       const leftovers = checkTail(place, found, { bytes, seed, position, segment });
       found.cutOff = declaredLastEntryOfBatch(bytes, position, { previous: chain, epoch: found.epoch + 1 });
       found.toErase = [...holes.filter(({ from }) => from >= position), ...leftovers];
@@ -255,7 +255,7 @@ function checkTail(
     if ((place.safeguards ?? WAL_SAFEGUARDS).isMissing(found.epoch, record.epoch - 1)) {
       place.mark?.('wal: damage told from a torn tail by a later batch');
       const why = `the batch here does not validate, but batch ${record.epoch} behind it at offset ${offset} does`;
-      throw walCorruptFault(place, { segment: at.segment, offset: at.position, index: lastIndexOf(found) + 1, why });
+      throw walCorruptError(place, { segment: at.segment, offset: at.position, index: lastIndexOf(found) + 1, why });
     }
   }
   if (torn || at.bytes.subarray(at.position, at.position + 4).some((byte) => byte !== 0)) {
@@ -302,12 +302,12 @@ function checkContents(place: WalContext, found: RecoveredWalContents): void {
   const first = entries[0]?.index ?? wanted;
   if (first !== wanted) {
     const why = `the entries begin at index ${first}; what was before it is missing`;
-    throw walCorruptFault(place, { segment: walSegmentFileName(segments[0]?.id ?? 0), offset: 0, index: wanted, why });
+    throw walCorruptError(place, { segment: walSegmentFileName(segments[0]?.id ?? 0), offset: 0, index: wanted, why });
   }
   const last = lastIndexOf(found);
   if (hardState.commitIndex > last) {
     const why = `index ${hardState.commitIndex} was committed, the log ends at ${last}`;
-    throw walCorruptFault(place, {
+    throw walCorruptError(place, {
       segment: walSegmentFileName(segments.at(-1)?.id ?? 0),
       offset: end,
       index: last + 1,
@@ -338,15 +338,15 @@ export async function readWalEndMarker(place: WalContext, names: string[]): Prom
  * Creates the WAL_CORRUPT fault. It says only what is wrong, because the remedy depends on the caller: a node repairs
  * the log, and a tool shows what is left of it.
  */
-export function walCorruptFault(
+export function walCorruptError(
   place: Pick<WalContext, 'directory'>,
   at: { segment: string; offset: number; index: number; why: string },
-): Fault {
+): KontikiError {
   const where = `${place.directory}/${at.segment} is damaged at offset ${at.offset}, index ${at.index}`;
-  return new Fault('WAL_CORRUPT', `${where}: ${at.why}`, 'never');
+  return new KontikiError('WAL_CORRUPT', `${where}: ${at.why}`, 'never');
 }
 
-function unknownRecord(place: WalContext, segment: string, record: RawWalRecord): Fault {
+function unknownRecord(place: WalContext, segment: string, record: RawWalRecord): KontikiError {
   const message = `${place.directory}/${segment} holds a record of type ${record.typeCode} at epoch ${record.epoch}, unknown here`;
-  return new Fault('WAL_VERSION', `${message}; run the newer release`, 'never');
+  return new KontikiError('WAL_VERSION', `${message}; run the newer release`, 'never');
 }

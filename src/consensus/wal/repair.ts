@@ -10,7 +10,7 @@
  *   new log in <directory>/repaired → marker {stage: 'built'} → old files to damaged/ → new files up → {stage: 'refilling'}
  */
 import type { Disk } from '#src/base/ports/disk.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import type { Wal } from './interface.ts';
 import {
@@ -37,10 +37,10 @@ export const WAL_REJOIN_REMEDY =
   "otherwise 'kontiki recover DIR' shows what is intact, and creates a new cluster from it";
 
 /** Damage to the log that the node cannot repair by itself. */
-export class UnrepairableWalFault extends Fault {
+export class UnrepairableWalError extends KontikiError {
   readonly obstacle: 'marker-damaged' | 'only-voter' | 'vote-uncertain';
 
-  constructor(obstacle: UnrepairableWalFault['obstacle'], message: string) {
+  constructor(obstacle: UnrepairableWalError['obstacle'], message: string) {
     super('WAL_CORRUPT', `${message}. ${WAL_REJOIN_REMEDY}`, 'never');
     this.obstacle = obstacle;
   }
@@ -60,8 +60,8 @@ export interface WalRepairMarker {
 }
 
 /**
- * Reads the marker of a repair in progress, or returns undefined if there is none. Faults: WAL_CORRUPT if the marker
- * itself is damaged.
+ * Reads the marker of a repair in progress, or returns undefined if there is none.
+ * @throws WAL_CORRUPT if the marker itself is damaged.
  */
 export async function readWalRepairMarker({
   disk,
@@ -70,7 +70,7 @@ export async function readWalRepairMarker({
   const path = walMarkerPath(directory, NOTE);
   const note = await readWalMarker<WalRepairMarker>(disk, path);
   if (note === undefined || 'says' in note) return note?.says;
-  throw new UnrepairableWalFault(
+  throw new UnrepairableWalError(
     'marker-damaged',
     `${path} is damaged, so the last entry that this node acknowledged is unknown`,
   );
@@ -95,7 +95,7 @@ export async function recordLostWalEntries(
       generation: earlier?.generation ?? 0,
     });
   } catch (error) {
-    if (!isFault(error, 'DISK_FULL')) throw error;
+    if (!isKontikiError(error, 'DISK_FULL')) throw error;
     place.log.warn(
       'failed to record the loss of Raft entries, since the disk is full; after a restart this node may vote without them',
       { error: errorMessageOf(error) },
@@ -111,7 +111,7 @@ export async function clearWalRepairMarker({ disk, directory }: Pick<WalContext,
     await disk.syncDirectory(`${directory}/${ASIDE}`);
   } catch (error) {
     // The files may have been removed before, to free space.
-    if (!isFault(error, 'DISK_NOT_FOUND')) throw error;
+    if (!isKontikiError(error, 'DISK_NOT_FOUND')) throw error;
   }
 }
 
@@ -123,7 +123,8 @@ export async function removeWal({ disk, directory }: Pick<WalContext, 'disk' | '
 }
 
 /**
- * Replaces a damaged log with its salvageable part. Faults: WAL_CORRUPT if no other member could resend the lost
+ * Replaces a damaged log with its salvageable part.
+ * @throws WAL_CORRUPT if no other member could resend the lost
  * entries, or if the node's vote is uncertain; the directory is then unchanged.
  */
 export async function repairWal(
@@ -136,12 +137,12 @@ export async function repairWal(
   // case.
   const others = salvage.configuration?.voters.filter((id) => id !== place.nodeId);
   if (others?.length === 0)
-    throw new UnrepairableWalFault(
+    throw new UnrepairableWalError(
       'only-voter',
       `${options.why}. No other node votes, as far as it can be read, so nobody could refill it`,
     );
   if (salvage.isVoteUncertain)
-    throw new UnrepairableWalFault(
+    throw new UnrepairableWalError(
       'vote-uncertain',
       `${options.why}. The newest term and vote may stand there, so this node cannot know how it voted`,
     );

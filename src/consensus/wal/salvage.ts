@@ -4,7 +4,7 @@
  * Imports: ports, base, ./format.ts.
  */
 import type { HardState, RaftConfiguration, RaftEntry } from '#src/consensus/raft/types.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import {
   decodeSegmentHeader,
   decodeWalRecord,
@@ -283,7 +283,7 @@ async function wholeSnapshot(
       await verifySnapshotFile(place.disk, `${place.directory}/${snapshot.file}`, snapshot);
       return snapshot;
     } catch (error) {
-      if (!isFault(error, 'WAL_CORRUPT')) throw error;
+      if (!isKontikiError(error, 'WAL_CORRUPT')) throw error;
     }
   }
   return undefined;

@@ -8,7 +8,7 @@
  * metadata, which halves the time of a sync (docs: reference measurements).
  */
 import type { DiskFile } from '#src/base/ports/disk.ts';
-import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import {
   encodeSegmentHeader,
   encodeWalEndMarker,
@@ -214,7 +214,7 @@ export class WalSegmentFiles {
     try {
       return { name: await this.#makeFile(name, bytes), bytes };
     } catch (error) {
-      if (!isFault(error, 'DISK_FULL') || !hasSnapshot || this.#hasReserve) throw error;
+      if (!isKontikiError(error, 'DISK_FULL') || !hasSnapshot || this.#hasReserve) throw error;
       return { name: await this.#makeFile(name, neededBytes), bytes: neededBytes };
     }
   }
@@ -228,8 +228,8 @@ export class WalSegmentFiles {
     try {
       await safeguards.syncNames(disk, directory);
     } catch (error) {
-      if (!isFault(error, 'DISK_FULL')) throw error;
-      throw new Fault(
+      if (!isKontikiError(error, 'DISK_FULL')) throw error;
+      throw new KontikiError(
         'DISK_IO',
         `it is unknown whether a new log segment was created: ${error.message}`,
         'never',
@@ -386,8 +386,8 @@ export class WalSegmentFiles {
   }
 
   /**
-   * Creates a preallocated, synced file. Faults: those of the disk; WAL_CLOSED if the file is only for later use and
-   * the log is closing.
+   * Creates a preallocated, synced file.
+   * @throws those of the disk; WAL_CLOSED if the file is only for later use and the log is closing.
    */
   async #makeFile(
     name: string,
@@ -397,7 +397,7 @@ export class WalSegmentFiles {
     const { disk, directory } = this.#place;
     if (this.keptBytes > 0 && (await disk.freeBytes()) - bytes < this.keptBytes) {
       const message = `what is free is needed for the snapshot that will shorten the log; the log goes on after it`;
-      throw new Fault('DISK_FULL', message, 'later');
+      throw new KontikiError('DISK_FULL', message, 'later');
     }
     const temporary = this.#path(name + walTemporaryFileSuffix);
     await disk.remove(temporary);
@@ -405,7 +405,7 @@ export class WalSegmentFiles {
     try {
       for (let at = 0; at < bytes; at += filling.length) {
         if (isForLater && this.#isEnding)
-          throw new Fault('WAL_CLOSED', 'the log ends, and needs no more files', 'never');
+          throw new KontikiError('WAL_CLOSED', 'the log ends, and needs no more files', 'never');
         if (at > 0 && at % partBytes === 0) await file.sync();
         await file.write(at, [filling.subarray(0, Math.min(filling.length, bytes - at))]);
       }
@@ -426,8 +426,8 @@ export class WalSegmentFiles {
     try {
       await work();
     } catch (error) {
-      if (isFault(error, 'WAL_CLOSED')) return;
-      if (!isFault(error, 'DISK_FULL')) throw error;
+      if (isKontikiError(error, 'WAL_CLOSED')) return;
+      if (!isKontikiError(error, 'DISK_FULL')) throw error;
       this.#place.log.warn(`no disk space for ${what}`, { error: errorMessageOf(error) });
     }
   }

@@ -7,7 +7,7 @@
 import { crc32c, locateCorruptByte } from '#src/base/crc32c.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { WalSnapshotRecord } from './format.ts';
 import { type BadSectorTolerantFile, openToleratingBadSectors } from './bad-sectors.ts';
 
@@ -37,8 +37,8 @@ export type SnapshotFileChecksums = Pick<WalSnapshotRecord, 'bytes' | 'sha256' |
 
 /**
  * Writes and syncs a snapshot file. With `over`, the chunks start with the bytes that `readPartialSnapshotFile` returned from
- * an earlier attempt. These are written again, since it is unknown which of them reached the disk. Faults: those of the
- * disk and of the chunks' source.
+ * an earlier attempt. These are written again, since it is unknown which of them reached the disk.
+ * @throws those of the disk and of the chunks' source.
  */
 export async function writeSnapshotFile(
   disk: Disk,
@@ -79,7 +79,7 @@ export async function writeSnapshotFile(
   }
 }
 
-/** Yields a snapshot file's verified blocks. Faults: WAL_CORRUPT at the first block that fails its checksum. */
+/** Yields a snapshot file's verified blocks. @throws WAL_CORRUPT at the first block that fails its checksum. */
 export async function* readSnapshotFile(
   disk: Disk,
   path: string,
@@ -349,6 +349,6 @@ function blockHeader(length: number, chain: number): Uint8Array {
   return header;
 }
 
-function damaged(path: string, offset: number): Fault {
-  return new Fault('WAL_CORRUPT', `snapshot ${path} is damaged at offset ${offset}`, 'never');
+function damaged(path: string, offset: number): KontikiError {
+  return new KontikiError('WAL_CORRUPT', `snapshot ${path} is damaged at offset ${offset}`, 'never');
 }

@@ -1,5 +1,5 @@
 /** Manages the snapshot files next to the log. Each is written under a temporary name, verified, and then renamed. */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { freeBuffer } from '#src/base/free-buffer.ts';
 import type { WalSnapshotRecord } from './format.ts';
 import type { PartialSnapshot, SnapshotOffer, WalSnapshotReader } from './interface.ts';
@@ -61,7 +61,7 @@ export class WalSnapshotFiles {
       return facts;
     } catch (error) {
       // Keep the received part for the next attempt, unless the disk needs the space or the data is wrong.
-      if (!isKept || isFault(error, 'DISK_FULL')) await disk.remove(temporary);
+      if (!isKept || isKontikiError(error, 'DISK_FULL')) await disk.remove(temporary);
       throw error;
     }
   }
@@ -75,7 +75,7 @@ export class WalSnapshotFiles {
   }
 }
 
-function mismatch(offer: SnapshotOffer, { bytes, sha256 }: SnapshotFileChecksums): Fault {
+function mismatch(offer: SnapshotOffer, { bytes, sha256 }: SnapshotFileChecksums): KontikiError {
   const message = `the snapshot was offered as ${offer.bytes} bytes with SHA-256 ${offer.sha256}, and ${bytes} bytes with ${sha256} came; requesting it again`;
-  return new Fault('WAL_SNAPSHOT_MISMATCH', message, 'later');
+  return new KontikiError('WAL_SNAPSHOT_MISMATCH', message, 'later');
 }

@@ -11,14 +11,14 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { WalCoverageMark } from './marks.ts';
 import { walSafeguardsWithBugs } from './mutations.ts';
 import type { WalContext, WritableWalContext } from './safeguards.ts';
 import type { Wal } from './interface.ts';
 import { isSnapshotFileName, parseRaftSnapshotFileName } from './names.ts';
 import { readWalRepairMarker, repairWal, swapInRepairedWal } from './repair.ts';
-import { recoverWal, walCorruptFault } from './recovery.ts';
+import { recoverWal, walCorruptError } from './recovery.ts';
 import { WalSegmentFiles, type RecoveredWalContents } from './segments.ts';
 import { repairSnapshotFile } from './snapshot-file.ts';
 import { WalWriter } from './writer.ts';
@@ -72,7 +72,8 @@ export interface RecoveredRaftState {
 }
 
 /**
- * Opens the log, or creates a new one. Faults: WAL_CORRUPT (the message names the segment, offset and index),
+ * Opens the log, or creates a new one.
+ * @throws WAL_CORRUPT (the message names the segment, offset and index),
  * WAL_FOREIGN (the directory belongs to another node or cluster), WAL_VERSION, and those of the disk.
  */
 export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovered: RecoveredRaftState }> {
@@ -94,7 +95,7 @@ export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovere
   try {
     opened = await openSound(place, options);
   } catch (error) {
-    if (repair === undefined || !isFault(error, 'WAL_CORRUPT')) throw error;
+    if (repair === undefined || !isKontikiError(error, 'WAL_CORRUPT')) throw error;
     await repaired(place, options, error.message);
     opened = await openSound(place, options);
   }
@@ -186,7 +187,7 @@ function segmentBytesFor(space: number): number {
 async function checkSnapshots(place: WalContext, found: RecoveredWalContents, names: string[]): Promise<string[]> {
   const wanted = found.snapshot;
   if (wanted !== undefined && !names.includes(wanted.file)) {
-    throw walCorruptFault(place, {
+    throw walCorruptError(place, {
       segment: wanted.file,
       offset: 0,
       index: wanted.meta.index,

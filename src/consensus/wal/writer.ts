@@ -5,7 +5,7 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { WalBatchPart } from './batch.ts';
 import { removeTornWriteMarker } from './doubt.ts';
 import { DurableWalState, type ProjectedWalState, WalEndMarkerWriter } from './durable-log.ts';
@@ -130,7 +130,7 @@ export class WalWriter implements Wal {
     const bytes = entries.reduce((sum, entry) => sum + entry.data.length, 0);
     if (this.#queuedBytes + bytes > queueBytesMax && this.#queue.length > 0) {
       const message = `${this.#queuedBytes} bytes wait for the disk, more than ${queueBytesMax}; slow down and try again`;
-      throw new Fault('WAL_BUSY', message, 'later');
+      throw new KontikiError('WAL_BUSY', message, 'later');
     }
     this.#plan.append(hardState, entries);
     await this.#enqueue({ hardState, entries, snapshot: undefined, bytes });
@@ -148,7 +148,7 @@ export class WalWriter implements Wal {
       if (!this.#savingSnapshot) this.#segments.keptBytes = 0;
       return;
     }
-    if (this.#savingSnapshot) throw new Fault('WAL_BUSY', 'another snapshot is being saved; try again', 'later');
+    if (this.#savingSnapshot) throw new KontikiError('WAL_BUSY', 'another snapshot is being saved; try again', 'later');
     this.#savingSnapshot = true;
     try {
       const previous = this.#durable.snapshot?.file;
@@ -188,7 +188,7 @@ export class WalWriter implements Wal {
       await this.#enqueue({ hardState: undefined, entries: [], snapshot: undefined, bytes: 0 });
     } catch (error) {
       // On a full disk, continue without the extra batch, because only the deletion can free space.
-      if (!isFault(error, 'DISK_FULL')) throw error;
+      if (!isKontikiError(error, 'DISK_FULL')) throw error;
     }
   }
 
@@ -284,9 +284,9 @@ export class WalWriter implements Wal {
       this.#queue = [];
       this.#queuedBytes = 0;
       this.#plan = this.#durable.plan();
-      if (!isFault(error, 'DISK_FULL')) this.#fail(error);
+      if (!isKontikiError(error, 'DISK_FULL')) this.#fail(error);
       else this.#place.mark?.('wal: append refused by a full disk');
-      const reason = this.#state.is === 'failed' ? failedFault(this.#state.cause) : error;
+      const reason = this.#state.is === 'failed' ? failedError(this.#state.cause) : error;
       for (const request of [...requests, ...rest]) request.reject(reason);
       return;
     }
@@ -319,7 +319,7 @@ export class WalWriter implements Wal {
     try {
       return await work();
     } catch (error) {
-      if (!isFault(error, 'DISK_FULL')) throw error;
+      if (!isKontikiError(error, 'DISK_FULL')) throw error;
       const freed = await this.#segments.freeReserve();
       if (freed) this.#place.mark?.('wal: reserve given up for a snapshot');
       if (freed) this.#place.log.warn('the disk is full; using the reserved space to save a Raft snapshot');
@@ -352,19 +352,19 @@ export class WalWriter implements Wal {
     this.#place.mark?.('wal: log ended by a failed write or sync');
     // DISK_LOCKED is not reported as an error. It means that another process now holds the disk and writes the log, as
     // happens when the leader that held the disk is replaced.
-    const isTaken = isFault(cause, 'DISK_LOCKED');
+    const isTaken = isKontikiError(cause, 'DISK_LOCKED');
     this.#place.log[isTaken ? 'info' : 'error']('the Raft log is no longer writable', {
       error: errorMessageOf(cause),
     });
   }
 
   #checkOpen(): void {
-    if (this.#state.is === 'failed') throw failedFault(this.#state.cause);
-    if (this.#state.is === 'closed') throw new Fault('WAL_CLOSED', 'the log was closed', 'elsewhere');
+    if (this.#state.is === 'failed') throw failedError(this.#state.cause);
+    if (this.#state.is === 'closed') throw new KontikiError('WAL_CLOSED', 'the log was closed', 'elsewhere');
   }
 }
 
-function failedFault(cause: unknown): Fault {
+function failedError(cause: unknown): KontikiError {
   const message = `the log cannot be written any more: ${errorMessageOf(cause)}; restart this node, which reads the disk again`;
-  return new Fault('WAL_FAILED', message, 'elsewhere', cause);
+  return new KontikiError('WAL_FAILED', message, 'elsewhere', cause);
 }

@@ -2,7 +2,7 @@
  * Decides which processes are admitted when a link opens: nodes of this cluster with the right certificate, and only
  * one process per node name. A rejection is a fault, which is sent to the other side and logged.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeName } from '#src/base/ports/peers.ts';
@@ -52,8 +52,8 @@ export function connectingProcessOf({ boots = 0, runs = '', incarnation }: PeerH
 }
 
 /**
- * Checks a peer's hello; `own` is this node's hello. Faults: WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME,
- * WIRE_REFUSED.
+ * Checks a peer's hello; `own` is this node's hello.
+ * @throws WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME, WIRE_REFUSED.
  */
 export function admitPeer(
   link: TransportLink,
@@ -72,36 +72,37 @@ export function admitPeer(
 ): void {
   const { commonName, address } = link.peer;
   if (other.protocol !== WIRE_PROTOCOL_VERSION)
-    throw new Fault(
+    throw new KontikiError(
       'WIRE_PROTOCOL',
       `${other.node} speaks wire protocol ${other.protocol}, this node ${WIRE_PROTOCOL_VERSION}; upgrade both nodes to the same release`,
       'never',
     );
   const relative = { name: commonName, clusterId: other.clusterId, isAgent: isAgentLink(link), isDialed };
   if (other.clusterId !== own.clusterId && acceptsCluster?.(relative) !== true)
-    throw new Fault(
+    throw new KontikiError(
       'WIRE_FOREIGN_CLUSTER',
       `${other.node} belongs to cluster ${other.clusterId}, this node to ${own.clusterId}`,
       'never',
     );
   if (other.node !== commonName)
-    throw new Fault(
+    throw new KontikiError(
       'WIRE_NAME',
       `the certificate of ${address} names '${commonName}', its hello '${other.node}'`,
       'never',
     );
   // The same CA also signs the certificates of clients, which are not members.
-  if (isClientLink(link)) throw new Fault('WIRE_NAME', `'${other.node}' at ${address} is a client`, 'never');
+  if (isClientLink(link)) throw new KontikiError('WIRE_NAME', `'${other.node}' at ${address} is a client`, 'never');
   const refused = refusal?.(other.node, connectingProcessOf(other));
-  if (refused !== undefined) throw new Fault('WIRE_REFUSED', refused, 'never');
+  if (refused !== undefined) throw new KontikiError('WIRE_REFUSED', refused, 'never');
   if (other.node === own.node)
-    throw new Fault('WIRE_NAME', `${address} carries this node's own name '${own.node}'`, 'never');
+    throw new KontikiError('WIRE_NAME', `${address} carries this node's own name '${own.node}'`, 'never');
 }
 
 /**
  * Rejects a second process that has the name of a connected peer; the first process stays connected. If the first
  * process answers a ping sent after the second's hello, both are alive at the same time, so the second runs on a copy
- * of the data directory. Faults: WIRE_DUPLICATE, WIRE_REFUSED.
+ * of the data directory.
+ * @throws WIRE_DUPLICATE, WIRE_REFUSED.
  */
 export function rejectDuplicatePeerProcess(
   peer: KnownPeer,
@@ -112,7 +113,7 @@ export function rejectDuplicatePeerProcess(
     refuseFormerLeader(peer, other, established);
     return;
   }
-  if (peer.copies.includes(other.incarnation)) throw new Fault('WIRE_REFUSED', copyOf(peer.name), 'never');
+  if (peer.copies.includes(other.incarnation)) throw new KontikiError('WIRE_REFUSED', copyOf(peer.name), 'never');
   const current = peer.link;
   if (!current?.hello || current === established || current.hello.incarnation === other.incarnation) return;
   current.whenAlive(() => {
@@ -120,7 +121,7 @@ export function rejectDuplicatePeerProcess(
     peer.copies = [...peer.copies, other.incarnation].slice(-COPIES_MAX);
     log.warn('two running processes claim to be the same node', { peer: peer.name }, TWICE);
   });
-  throw new Fault(
+  throw new KontikiError(
     'WIRE_DUPLICATE',
     `another process of node '${peer.name}' is connected (incarnation ${current.hello.incarnation}); stop one of them`,
     'later',
@@ -129,7 +130,7 @@ export function rejectDuplicatePeerProcess(
 
 /**
  * Rejects the former leader of a group of nodes. Of two leaders, the leader with the newer term represents the group.
- * Faults: WIRE_DUPLICATE.
+ * @throws WIRE_DUPLICATE.
  */
 function refuseFormerLeader(
   { name, link }: KnownPeer,
@@ -138,5 +139,5 @@ function refuseFormerLeader(
 ): void {
   if (!link?.hello || link === established || boots >= (link.hello.boots ?? 0)) return;
   const message = `a newer leader of '${name}' is connected (term ${link.hello.boots}, this one has ${boots})`;
-  throw new Fault('WIRE_DUPLICATE', message, 'later');
+  throw new KontikiError('WIRE_DUPLICATE', message, 'later');
 }

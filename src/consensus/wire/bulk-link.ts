@@ -2,7 +2,7 @@
  * Multiplexes streams over one bulk link. The side that dialed the link opens the streams. While any are open, both
  * sides send pings; otherwise a connection that the peer has lost would keep its streams open until TCP times out.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -79,13 +79,13 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
     const stream = begin(id);
     const accept = once(() => send(['a', id]));
     handler(header, acceptedByUse(stream, accept)).then(accept, (error: unknown) => {
-      if (!isFault(error))
+      if (!isKontikiError(error))
         log.warn('failed to handle a bulk transfer from another node, such as a Raft snapshot', {
           method,
           error: errorMessageOf(error),
         });
       send(refusalOf(id, error));
-      stream.fail(new Fault('WIRE_CANCELLED', 'refused', 'never'));
+      stream.fail(new KontikiError('WIRE_CANCELLED', 'refused', 'never'));
     });
   }
 
@@ -95,13 +95,13 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
       admitted = true;
       return;
     }
-    if (!admitted) throw new Fault('WIRE_FRAME', 'a stream message before hello', 'never');
+    if (!admitted) throw new KontikiError('WIRE_FRAME', 'a stream message before hello', 'never');
     if (message[0] === 's') return serve(message[1], message[2], message[3]);
     const id = message[1];
     const waiting = opening.get(id);
     if (waiting && message[0] !== 'w') {
       opening.delete(id);
-      if (message[0] === 'c') waiting.reject(new Fault(message[2], message[3], retryOf(message[4])));
+      if (message[0] === 'c') waiting.reject(new KontikiError(message[2], message[3], retryOf(message[4])));
       else waiting.resolve(waiting.stream);
     }
     streams.get(id)?.receive(message);
@@ -119,7 +119,7 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
   link.onClose((reason) => {
     closed = true;
     pings.stop();
-    const fault = new Fault('WIRE_LOST', `the link to ${peer} was lost: ${reason}`, 'later');
+    const fault = new KontikiError('WIRE_LOST', `the link to ${peer} was lost: ${reason}`, 'later');
     for (const { reject } of opening.values()) reject(fault);
     opening.clear();
     for (const stream of [...streams.values()]) stream.fail(fault);
@@ -128,7 +128,8 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
 
   return {
     open(method, header) {
-      const refuse = (code: string, why: string): Promise<never> => Promise.reject(new Fault(code, why, 'later'));
+      const refuse = (code: string, why: string): Promise<never> =>
+        Promise.reject(new KontikiError(code, why, 'later'));
       if (closed) return refuse('WIRE_UNREACHABLE', `the link to ${peer} is closed`);
       if (streams.size >= STREAMS_PER_LINK_MAX)
         return refuse('WIRE_OVERLOADED', `${STREAMS_PER_LINK_MAX} streams to ${peer} are open`);
@@ -151,7 +152,7 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
 }
 
 const refusalOf = (id: number, error: unknown): BulkMessage =>
-  isFault(error)
+  isKontikiError(error)
     ? ['c', id, error.code, error.message, error.retry]
     : ['c', id, 'WIRE_REFUSED', errorMessageOf(error), 'never'];
 
@@ -163,7 +164,7 @@ const once = (act: () => void): (() => void) => {
   };
 };
 
-const retryOf = (word: string): Fault['retry'] => (word === 'later' || word === 'elsewhere' ? word : 'never');
+const retryOf = (word: string): KontikiError['retry'] => (word === 'later' || word === 'elsewhere' ? word : 'never');
 
 /**
  * Wraps a stream so that the first byte sent or read in either direction marks it as accepted. A handler that throws

@@ -1,5 +1,5 @@
 /** One end of a flow-controlled stream inside a bulk link. */
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { BulkMessage } from './frames.ts';
 
@@ -13,7 +13,7 @@ export interface BulkStreamEndpoint extends ByteStream {
   /** Handles a message for this stream from the peer. */
   receive(message: BulkMessage): void;
   /** Fails the stream because the link has closed or the peer cancelled it. */
-  fail(fault: Fault): void;
+  fail(fault: KontikiError): void;
 }
 
 /** A buffer of received bytes that have not been read yet. */
@@ -46,7 +46,7 @@ class Incoming {
     if (this.#chunks.length === 0 && this.#reader) this.#settle().resolve(undefined);
   }
 
-  fail(fault: Fault): void {
+  fail(fault: KontikiError): void {
     if (this.#reader) this.#settle().reject(fault);
   }
 
@@ -97,7 +97,7 @@ class SendWindow {
     return writer.promise;
   }
 
-  fail(fault: Fault): void {
+  fail(fault: KontikiError): void {
     for (const writer of this.#writers.splice(0)) writer.reject(fault);
   }
 }
@@ -110,7 +110,7 @@ export function createBulkStreamEndpoint(
   const incoming = new Incoming((bytes) => send(['w', id, bytes]));
   const sendWindow = new SendWindow();
   let ended = false;
-  let failure: Fault | undefined;
+  let failure: KontikiError | undefined;
   let closed = false;
   const closers: (() => void)[] = [];
 
@@ -121,7 +121,7 @@ export function createBulkStreamEndpoint(
     for (const handle of closers.splice(0)) handle();
   }
 
-  function fail(fault: Fault): void {
+  function fail(fault: KontikiError): void {
     if (failure || closed) return;
     failure = fault;
     incoming.fail(fault);
@@ -133,14 +133,14 @@ export function createBulkStreamEndpoint(
     // Ignore empty chunks: the window limits bytes, so nothing would limit their number.
     if (message[0] === 'd' && message[2].length > 0 && !incoming.add(message[2])) {
       send(['c', id, 'WIRE_CANCELLED', 'the sender ignored the window', 'never']);
-      fail(new Fault('WIRE_LOST', 'the other side sent more than the window allows', 'never'));
+      fail(new KontikiError('WIRE_LOST', 'the other side sent more than the window allows', 'never'));
     }
     if (message[0] === 'w') sendWindow.grow(message[2]);
     if (message[0] === 'e') {
       incoming.end();
       maybeClose();
     }
-    if (message[0] === 'c') fail(new Fault(message[2], message[3], message[4] === 'later' ? 'later' : 'never'));
+    if (message[0] === 'c') fail(new KontikiError(message[2], message[3], message[4] === 'later' ? 'later' : 'never'));
   }
 
   return {
@@ -170,7 +170,7 @@ export function createBulkStreamEndpoint(
     cancel(reason) {
       if (closed || failure) return;
       send(['c', id, 'WIRE_CANCELLED', reason, 'never']);
-      fail(new Fault('WIRE_CANCELLED', reason, 'never'));
+      fail(new KontikiError('WIRE_CANCELLED', reason, 'never'));
     },
     read() {
       assert(!incoming.hasReader, `stream ${id} has two readers`);

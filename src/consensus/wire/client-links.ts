@@ -4,7 +4,7 @@
  * other requests and no streams. The number of links and of requests in flight per link is limited.
  * Owns: the client's side of the link too (`connectWireClient`), so that both ends share one handshake.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { LinkTlsCredentials, Transport, TransportLink } from '#src/base/ports/transport.ts';
@@ -29,10 +29,10 @@ export function isClientLink(link: TransportLink): boolean {
   return link.peer.organizations.includes(CLIENT_CERTIFICATE_ORGANIZATION);
 }
 
-/** Checks a client's hello. Faults: WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME. */
+/** Checks a client's hello. @throws WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME. */
 function admitClient(link: TransportLink, own: PeerHello, other: PeerHello): void {
   const refuse = (code: string, text: string): never => {
-    throw new Fault(code, text, 'never');
+    throw new KontikiError(code, text, 'never');
   };
   if (other.protocol !== WIRE_PROTOCOL_VERSION)
     refuse(
@@ -103,12 +103,14 @@ export function createClientLinks(options: {
       onRequest(method, payload) {
         if (isWithdrawn?.(link.peer.fingerprint ?? '') === true) {
           link.close('the certificate of this client was withdrawn');
-          return Promise.reject(new Fault('WIRE_REFUSED', `the certificate of ${client} was withdrawn`, 'never'));
+          return Promise.reject(
+            new KontikiError('WIRE_REFUSED', `the certificate of ${client} was withdrawn`, 'never'),
+          );
         }
         const handle = handlers.get(method);
         if (!handle) {
           const why = `${hello.node} opens no method '${method}' to clients`;
-          return Promise.reject(new Fault('WIRE_NO_METHOD', why, handlers.size === 0 ? 'later' : 'never'));
+          return Promise.reject(new KontikiError('WIRE_NO_METHOD', why, handlers.size === 0 ? 'later' : 'never'));
         }
         return handle(client, payload);
       },
@@ -139,8 +141,8 @@ export interface WireClient {
 }
 
 /**
- * Connects to a node as a client. Faults: NETWORK_*; if the server rejects the hello, its reason is reported as a lost
- * link.
+ * Connects to a node as a client.
+ * @throws NETWORK_*; if the server rejects the hello, its reason is reported as a lost link.
  */
 export async function connectWireClient(options: {
   transport: Transport;
@@ -171,7 +173,8 @@ export async function connectWireClient(options: {
     hello: { protocol: WIRE_PROTOCOL_VERSION, clusterId, node: name, incarnation, version: 'client' },
     admit: () => undefined, // The server's certificate has already identified it.
     onMessage: () => undefined, // Nodes send no requests to clients.
-    onRequest: (method) => Promise.reject(new Fault('WIRE_NO_METHOD', `clients serve nothing, not ${method}`, 'never')),
+    onRequest: (method) =>
+      Promise.reject(new KontikiError('WIRE_NO_METHOD', `clients serve nothing, not ${method}`, 'never')),
     onClose: (reason) => log.debug('disconnected from a node', { node: options.node, reason: errorMessageOf(reason) }),
   });
   return {

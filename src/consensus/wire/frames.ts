@@ -10,7 +10,7 @@
  *            ['w', id, credit]          ['e', id] end      ['c', id, reason] cancelled
  */
 import { Packr, RESET_BUFFER_MODE } from 'msgpackr';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 export const WIRE_PROTOCOL_VERSION = 1;
 export const WIRE_FRAME_BYTES_MAX = 8 * 1024 * 1024;
@@ -76,8 +76,8 @@ export function encodeWireFrame(messages: PeerMessage[] | BulkMessage): Uint8Arr
   return packr.pack(messages, RESET_BUFFER_MODE);
 }
 
-function broken(what: string): Fault {
-  return new Fault('WIRE_FRAME', `a frame that is not of this protocol: ${what}`, 'never');
+function broken(what: string): KontikiError {
+  return new KontikiError('WIRE_FRAME', `a frame that is not of this protocol: ${what}`, 'never');
 }
 
 function decode(frame: Uint8Array): unknown {
@@ -87,7 +87,7 @@ function decode(frame: Uint8Array): unknown {
     // a large frame.
     values = packr.unpackMultiple(frame);
   } catch (error) {
-    throw new Fault('WIRE_FRAME', 'a frame that is not msgpack', 'never', error);
+    throw new KontikiError('WIRE_FRAME', 'a frame that is not msgpack', 'never', error);
   }
   if (!Array.isArray(values) || values.length !== 1) throw broken('more than one value');
   return values[0];
@@ -124,7 +124,7 @@ function isA(letter: string | undefined, value: unknown): boolean {
 const PEER_SHAPES = new Map(Object.entries({ h: 'o', m: 's?', q: 'ns?', r: 'n?', f: 'nsss', p: 'n', o: 'n', t: 'nn' }));
 const BULK_SHAPES = new Map(Object.entries({ h: 'o', s: 'ns?', a: 'n', d: 'nb', w: 'nn', e: 'n', c: 'nsss' }));
 
-/** Decodes and validates a peer frame. Faults: WIRE_FRAME. */
+/** Decodes and validates a peer frame. @throws WIRE_FRAME. */
 export function decodePeerFrame(frame: Uint8Array): PeerMessage[] {
   const messages = decode(frame);
   if (!Array.isArray(messages) || messages.length > WIRE_FRAME_MESSAGES_MAX) throw broken('not a list of messages');
@@ -132,14 +132,14 @@ export function decodePeerFrame(frame: Uint8Array): PeerMessage[] {
   return messages as PeerMessage[];
 }
 
-/** Decodes and validates a bulk frame. Faults: WIRE_FRAME. */
+/** Decodes and validates a bulk frame. @throws WIRE_FRAME. */
 export function decodeBulkFrame(frame: Uint8Array): BulkMessage {
   const message = decode(frame);
   if (!fits(message, BULK_SHAPES)) throw broken('an unknown stream message');
   return message as BulkMessage;
 }
 
-/** Validates the fields of a hello. Faults: WIRE_FRAME. */
+/** Validates the fields of a hello. @throws WIRE_FRAME. */
 export function validatePeerHello(value: unknown): PeerHello {
   const hello = value as Partial<PeerHello>;
   const texts = [hello.clusterId, hello.node, hello.incarnation, hello.version];

@@ -1,6 +1,6 @@
 /** This node's table of other nodes: their addresses, their links, and the outcome of the latest dial attempts. */
 import type { Timer } from '#src/base/ports/clock.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { BulkLink } from './bulk-link.ts';
 import type { PeerLink } from './peer-link.ts';
 import type { NodeName } from '#src/base/ports/peers.ts';

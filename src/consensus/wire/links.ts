@@ -6,7 +6,7 @@ import { backoffMs } from '#src/base/backoff.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { NodeName, Peers } from '#src/base/ports/peers.ts';
 import type { LinkKind, LinkTlsCredentials, Transport, TransportLink } from '#src/base/ports/transport.ts';
-import { Fault, errorMessageOf, isFault } from '#src/base/fault.ts';
+import { KontikiError, errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import {
   admitPeer,
   type ConnectingPeerProcess,
@@ -126,7 +126,7 @@ export class PeerLinkSet {
       onRequest: (method, payload) =>
         isRequestAllowedOnLink(link, method)
           ? handlers.request(name, method, payload)
-          : Promise.reject(new Fault('WIRE_REFUSED', `agents may not ask for '${method}'`, 'never')),
+          : Promise.reject(new KontikiError('WIRE_REFUSED', `agents may not ask for '${method}'`, 'never')),
       onClose: (reason, established) => this.#ended(peer, established, reason),
       isRefusalReported(reason) {
         const isReported = peer.refusedFor === reason;
@@ -148,10 +148,14 @@ export class PeerLinkSet {
   ): void {
     const { clock, log, self, hello, refusal, acceptsCluster, onAdmitted, areGroups } = this.#options;
     admitPeer(link, other, { own: hello, refusal, isDialed, acceptsCluster });
-    if (this.#closed) throw new Fault('WIRE_CLOSED', `${self} is stopping`, 'later');
+    if (this.#closed) throw new KontikiError('WIRE_CLOSED', `${self} is stopping`, 'later');
     // A link of a deleted table entry would answer pings, so the peer would keep it, but nothing here could send on it.
     if (this.peers.get(peer.name) !== peer)
-      throw new Fault('WIRE_CLOSED', `${self} removed the address of ${peer.name} during the handshake`, 'later');
+      throw new KontikiError(
+        'WIRE_CLOSED',
+        `${self} removed the address of ${peer.name} during the handshake`,
+        'later',
+      );
     rejectDuplicatePeerProcess(peer, other, { log, established, areGroups });
     onAdmitted?.(peer.name, connectingProcessOf(other));
     const current = peer.link;
@@ -234,7 +238,7 @@ export class PeerLinkSet {
     });
   }
 
-  /** Returns the bulk link to this peer, opening it when the first stream needs it. Faults: WIRE_UNREACHABLE. */
+  /** Returns the bulk link to this peer, opening it when the first stream needs it. @throws WIRE_UNREACHABLE. */
   bulkTo(peer: KnownPeer): Promise<BulkLink> {
     return peer.bulk ?? this.#openBulk(peer);
   }
@@ -242,12 +246,17 @@ export class PeerLinkSet {
   async #openBulk(peer: KnownPeer): Promise<BulkLink> {
     const { address, name } = peer;
     if (address === undefined)
-      throw new Fault('WIRE_UNREACHABLE', `the address of node '${name}' is not known here`, 'later');
+      throw new KontikiError('WIRE_UNREACHABLE', `the address of node '${name}' is not known here`, 'later');
     // Later callers share this promise, so it must reject with a WIRE fault rather than the transport's.
     const opening = this.#connect({ address, kind: 'bulk', name }).then(
       (link) => this.#bulkOf(link, true),
       (error: unknown) => {
-        throw new Fault('WIRE_UNREACHABLE', `cannot connect to node ${name}: ${errorMessageOf(error)}`, 'later', error);
+        throw new KontikiError(
+          'WIRE_UNREACHABLE',
+          `cannot connect to node ${name}: ${errorMessageOf(error)}`,
+          'later',
+          error,
+        );
       },
     );
     peer.bulk = opening;
@@ -345,7 +354,7 @@ class Dialer {
       peer.failures += 1;
       if (peer.loggedReason !== errorMessageOf(error)) {
         // Warn only about certificate errors, which do not fix themselves. A peer that is down is reported elsewhere.
-        const level = isFault(error, 'NETWORK_CERTIFICATE') ? 'warn' : 'debug';
+        const level = isKontikiError(error, 'NETWORK_CERTIFICATE') ? 'warn' : 'debug';
         this.#options.log[level]('cannot connect to a peer; retrying', {
           peer: peer.name,
           error: errorMessageOf(error),
@@ -414,7 +423,7 @@ export class WireHandlerRegistry {
   request(from: NodeName, method: string, payload: unknown): Promise<unknown> {
     const handler = this.requests.get(method);
     if (!handler)
-      return Promise.reject(new Fault('WIRE_NO_METHOD', `${this.#self} has no method '${method}'`, 'never'));
+      return Promise.reject(new KontikiError('WIRE_NO_METHOD', `${this.#self} has no method '${method}'`, 'never'));
     return handler(from, payload);
   }
 

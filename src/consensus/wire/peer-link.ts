@@ -1,6 +1,6 @@
 /** A link to one peer: the hello handshake, one-way messages and requests. */
 import { PendingCalls } from '#src/base/pending-calls.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { TransportLink } from '#src/base/ports/transport.ts';
@@ -37,7 +37,7 @@ export interface PeerLinkOptions {
   log: Log;
   hello: PeerHello;
   /**
-   * Checks the peer's hello; throwing a Fault rejects the link. It may be called before `createPeerLink` has returned.
+   * Checks the peer's hello; throwing a KontikiError rejects the link. It may be called before `createPeerLink` has returned.
    */
   admit: (hello: PeerHello, self: PeerLink) => void;
   onMessage: (channel: string, payload: unknown) => void;
@@ -57,7 +57,7 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
   const calls = new PendingCalls({
     clock,
     errorOf: ({ method, timeoutMs }) =>
-      new Fault(
+      new KontikiError(
         'WIRE_TIMEOUT',
         `${peer} did not answer ${method} within ${timeoutMs} ms; the outcome is unknown`,
         'later',
@@ -77,7 +77,7 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
       other = hello;
       return;
     }
-    if (!other) throw new Fault('WIRE_FRAME', 'a message before hello', 'never');
+    if (!other) throw new KontikiError('WIRE_FRAME', 'a message before hello', 'never');
     switch (message[0]) {
       case 'm':
         options.onMessage(message[1], message[2]);
@@ -90,7 +90,7 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
         break;
       case 'f': {
         const retry = message[4] === 'later' || message[4] === 'elsewhere' ? message[4] : 'never';
-        calls.reject(message[1], new Fault(message[2], message[3], retry));
+        calls.reject(message[1], new KontikiError(message[2], message[3], retry));
         break;
       }
       case 'p':
@@ -108,7 +108,7 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
     heartbeat.stop();
     link.close(reason);
     calls.rejectAll(
-      new Fault('WIRE_LOST', `the link to ${peer} was lost (${reason}); the outcome is unknown`, 'later'),
+      new KontikiError('WIRE_LOST', `the link to ${peer} was lost (${reason}); the outcome is unknown`, 'later'),
     );
     options.onClose(reason, self);
   }
@@ -124,11 +124,11 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
       // A request on a closed link would wait forever.
       if (closed) {
         const why = `the link to ${peer} is closed; ${method} was not sent`;
-        return Promise.reject(new Fault('WIRE_UNREACHABLE', why, 'later'));
+        return Promise.reject(new KontikiError('WIRE_UNREACHABLE', why, 'later'));
       }
       if (calls.size >= PEER_REQUESTS_MAX) {
         const why = `${PEER_REQUESTS_MAX} requests to ${peer} wait for their answers`;
-        return Promise.reject(new Fault('WIRE_OVERLOADED', why, 'later'));
+        return Promise.reject(new KontikiError('WIRE_OVERLOADED', why, 'later'));
       }
       return calls.call((id) => outbox.post(['q', id, method, payload], estimateEncodedBytes(payload)), {
         method,
@@ -150,9 +150,9 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
     try {
       for (const message of decodePeerFrame(frame)) if (!closed) handle(message);
     } catch (error) {
-      // An error that is not a Fault is a bug in this node, not in the peer. It must stop the node instead of closing
+      // An error that is not a KontikiError is a bug in this node, not in the peer. It must stop the node instead of closing
       // the link.
-      if (!isFault(error)) throw error;
+      if (!isKontikiError(error)) throw error;
       const level = options.isRefusalReported?.(error.message) === true ? 'debug' : 'warn';
       log[level]('a peer connection was refused', { peer, code: error.code, error: error.message });
       end(error.message);

@@ -1,5 +1,5 @@
 /** Serves the requests that arrive on one peer link. */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { estimateEncodedBytes, type FrameOutbox } from './outbox.ts';
@@ -32,18 +32,18 @@ export function createPeerRequestServer({
   let serving = 0;
 
   function refuse(id: number, method: string, error: unknown): void {
-    if (!isFault(error))
+    if (!isKontikiError(error))
       log.error('failed to handle an RPC from another node', { method, error: errorMessageOf(error) }, HANDLER_FAILS);
-    const fault = isFault(error)
+    const fault = isKontikiError(error)
       ? error
-      : new Fault('WIRE_HANDLER', `${method} failed: ${errorMessageOf(error)}`, 'never');
+      : new KontikiError('WIRE_HANDLER', `${method} failed: ${errorMessageOf(error)}`, 'never');
     outbox.post(['f', id, fault.code, fault.message, fault.retry], 256);
   }
 
   return (id, method, payload) => {
     if (serving >= servesMax) {
       const why = `${servesMax} requests of ${peer} are under way; wait for answers`;
-      refuse(id, method, new Fault('WIRE_OVERLOADED', why, 'later'));
+      refuse(id, method, new KontikiError('WIRE_OVERLOADED', why, 'later'));
       return;
     }
     let answer: Promise<unknown>;

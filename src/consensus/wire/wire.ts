@@ -7,7 +7,7 @@
  * Read next: transport.ts (the public interface), links.ts, admission.ts (which peers may connect), frames.ts (the
  * format).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream, NodeName, Peers, PeerState } from '#src/base/ports/peers.ts';
@@ -93,7 +93,7 @@ function stateOf({ name, address, link, isAgent, heardMs }: KnownPeer, nowMs: nu
   };
 }
 
-/** Starts listening and returns the peer network ("wire"), ready for `setAddress`. Faults: NETWORK_ADDRESS_IN_USE. */
+/** Starts listening and returns the peer network ("wire"), ready for `setAddress`. @throws NETWORK_ADDRESS_IN_USE. */
 export async function createWire(given: WireOptions): Promise<Wire> {
   const options = { ...given, log: given.log.scope('wire') };
   const { transport, clock, self, isWithdrawn } = options;
@@ -180,17 +180,17 @@ function createSender(options: {
         return await handlers.request(self, method, payload);
       }
       const link = peers.get(to)?.link;
-      if (!link) throw new Fault('WIRE_UNREACHABLE', `${self} has no link to ${to}`, 'later');
+      if (!link) throw new KontikiError('WIRE_UNREACHABLE', `${self} has no link to ${to}`, 'later');
       return await link.request(method, payload, timeoutMs);
     },
     async openStream(to, method, header) {
       if (to === self) {
         const handle = handlers.stream(self, method);
-        if (!handle) throw new Fault('WIRE_REFUSED', `${FIXED_TEXTS.unknownStreamMethod} '${method}'`, 'never');
+        if (!handle) throw new KontikiError('WIRE_REFUSED', `${FIXED_TEXTS.unknownStreamMethod} '${method}'`, 'never');
         return await openLoopbackStream(clock, handle, header);
       }
       const peer = peers.get(to);
-      if (!peer) throw new Fault('WIRE_UNREACHABLE', `${self} knows no node '${to}'`, 'later');
+      if (!peer) throw new KontikiError('WIRE_UNREACHABLE', `${self} knows no node '${to}'`, 'later');
       return await (await links.bulkTo(peer)).open(method, header);
     },
   };

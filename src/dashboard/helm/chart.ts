@@ -4,7 +4,7 @@
  * Read next: render.ts.
  */
 import { isRecord } from '#src/base/is-record.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { decodeGoString } from './bytes.ts';
 import { satisfiesSemverRange } from './semver.ts';

@@ -5,7 +5,7 @@
  * changes that were not sent, this node's object history starts over, and other nodes then have a longer history.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -159,8 +159,8 @@ export function createHistoryRecorder({
 }
 
 /**
- * The changes after revision `from` up to `until`, with the first and the last state of each object. Faults:
- * STORE_COMPACTED.
+ * The changes after revision `from` up to `until`, with the first and the last state of each object.
+ * @throws STORE_COMPACTED.
  */
 async function changesIn(
   view: StoreView,

@@ -5,7 +5,7 @@
  * Read next: requests.ts (how the library reaches an authority).
  */
 import type { Authorization, Client, Order } from 'acme-client';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Acme, AcmeAccount, AcmeProgress, AcmeSettings } from '#src/base/ports/acme.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { acmeCertificateId, createRenewalInfoReader } from './renewal.ts';
@@ -50,7 +50,7 @@ async function enter(client: Client, { email }: AcmeSettings): Promise<void> {
   try {
     await client.createAccount({ onlyReturnExisting: true });
   } catch (error) {
-    if (isFault(error, 'ACME_UNREACHABLE')) throw error;
+    if (isKontikiError(error, 'ACME_UNREACHABLE')) throw error;
     await client.createAccount({ termsOfServiceAgreed: true, ...contact });
     return;
   }
@@ -73,7 +73,7 @@ function accountWith(
           .catch((error: unknown) => {
             // Another order may already have replaced the certificate. That must not block the renewal, so the order is
             // repeated without `replaces`.
-            if (replaces === undefined || isFault(error)) throw error;
+            if (replaces === undefined || isKontikiError(error)) throw error;
             return client.createOrder({ identifiers });
           });
         const open = (await client.getAuthorizations(order)).filter(({ status }) => status === 'pending');
@@ -118,17 +118,17 @@ function accountWith(
 function challengeOf({ challenges, identifier }: Authorization): Authorization['challenges'][number] {
   const found = challenges.find(({ type }) => type === CHALLENGE);
   if (found !== undefined) return found;
-  throw new Fault('ACME_REFUSED', `the authority does not check ${identifier.value} over HTTP`, 'never');
+  throw new KontikiError('ACME_REFUSED', `the authority does not check ${identifier.value} over HTTP`, 'never');
 }
 
 /**
- * Runs a library call and converts its errors to Faults. A response that the library cannot continue with counts as a
+ * Runs a library call and converts its errors to KontikiErrors. A response that the library cannot continue with counts as a
  * rejection by the authority.
  */
 async function withFaults<T>(way: AcmeTrustScope, work: () => Promise<T>): Promise<T> {
   try {
     return await way(work);
   } catch (error) {
-    throw isFault(error) ? error : new Fault('ACME_REFUSED', errorMessageOf(error), 'never', error);
+    throw isKontikiError(error) ? error : new KontikiError('ACME_REFUSED', errorMessageOf(error), 'never', error);
   }
 }

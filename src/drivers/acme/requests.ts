@@ -5,7 +5,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { axios } from 'acme-client';
 import type { Http, HttpFetchOptions } from '#src/base/ports/http.ts';
-import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError } from '#src/base/errors.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 /** The response size limit. The largest responses are certificate chains. */
@@ -66,13 +66,13 @@ export const acmeHttpAdapter: Adapter = async (config) => {
       ...(data === undefined ? {} : { body: new TextEncoder().encode(data) }),
     })
     .catch((error: unknown) => {
-      throw new Fault('ACME_UNREACHABLE', errorMessageOf(error), 'later', error);
+      throw new KontikiError('ACME_UNREACHABLE', errorMessageOf(error), 'later', error);
     });
   const text = new TextDecoder().decode(body);
   way.againMs = retryAfterMs(headers);
   // The library's own errors do not distinguish a busy authority from one that rejects the request.
   if (status === TOO_MANY || status >= 500)
-    throw new Fault('ACME_UNREACHABLE', `the authority answers ${status}: ${acmeProblemDetail(text)}`, 'later', {
+    throw new KontikiError('ACME_UNREACHABLE', `the authority answers ${status}: ${acmeProblemDetail(text)}`, 'later', {
       againMs: way.againMs,
     });
   return { data: text, status, statusText: '', headers, config };

@@ -5,7 +5,7 @@
  */
 import { Socket } from 'node:net';
 import { deserialize, serialize } from 'node:v8';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import { NODE_CHANNEL_DESCRIPTOR } from './plan.ts';
 import { decodeValue, encodeValue } from './value-codec.ts';

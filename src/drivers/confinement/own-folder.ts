@@ -32,7 +32,7 @@ const DEPTH_MAX = 16;
 const PREDECESSOR_MS_MAX = 15_000;
 const POLL_MS = 50;
 
-/** Faults: those of chown(2) for the folder itself. */
+/** @throws those of chown(2) for the folder itself. */
 export async function giveFolderToUser(folder: string, userId: number): Promise<void> {
   await waitForRootPredecessor(folder);
   if (isReadOnly(folder)) return; // The companion reports that it cannot write.

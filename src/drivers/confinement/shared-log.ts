@@ -32,7 +32,7 @@ interface Offer {
 /** The current offer for each log, by its path. */
 const offers = new Map<string, Offer>();
 
-/** Rotates the file if it is full, and makes the socket offer the current one. Faults: those of the file system. */
+/** Rotates the file if it is full, and makes the socket offer the current one. @throws those of the file system. */
 export function syncSharedLog(log: SharedLog): void {
   const { path, link, bytesMax } = log;
   const offer = offers.get(path);

@@ -1,6 +1,6 @@
-/** The gRPC client for a CRI engine (containerd): its socket, deadlines, and the conversion of its errors to Faults. */
+/** The gRPC client for a CRI engine (containerd): its socket, deadlines, and the conversion of its errors to KontikiErrors. */
 import { credentials, makeClientConstructor, type ServiceError, status as codes } from '@grpc/grpc-js';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { buildGrpcServices } from '../system/messages.ts';
 import { CRI_IMAGE_CALLS, CRI_MESSAGES, CRI_RUNTIME_CALLS } from './schema.ts';
 
@@ -48,7 +48,7 @@ export function connectCri(socketPath: string = criSocket()): CriEngine {
           request,
           { deadline: Date.now() + timeoutMs },
           (error, answer) => {
-            if (error) reject(criFault(error, { method, socketPath }));
+            if (error) reject(criError(error, { method, socketPath }));
             else resolve(answer as never);
           },
         );
@@ -59,13 +59,13 @@ export function connectCri(socketPath: string = criSocket()): CriEngine {
   };
 }
 
-function criFault(error: ServiceError, { method, socketPath }: { method: string; socketPath: string }): Fault {
+function criError(error: ServiceError, { method, socketPath }: { method: string; socketPath: string }): KontikiError {
   const said = error.details || error.message;
   switch (error.code) {
     case codes.NOT_FOUND:
-      return new Fault('RUNTIME_NOT_FOUND', said, 'never', error);
+      return new KontikiError('RUNTIME_NOT_FOUND', said, 'never', error);
     case codes.UNIMPLEMENTED:
-      return new Fault(
+      return new KontikiError(
         'RUNTIME_UNSUPPORTED',
         `the engine at ${socketPath} does not know ${method} of the container runtime interface v1: containerd 1.6 or later is needed, with its plug-in cri enabled (disabled_plugins in /etc/containerd/config.toml)`,
         'never',
@@ -73,13 +73,13 @@ function criFault(error: ServiceError, { method, socketPath }: { method: string;
       );
     case codes.UNAVAILABLE:
     case codes.DEADLINE_EXCEEDED:
-      return new Fault(
+      return new KontikiError(
         'RUNTIME_UNAVAILABLE',
         `no containerd answers at ${socketPath} (${method}: ${said}); start it, or set CONTAINER_RUNTIME_ENDPOINT to its address`,
         'later',
         error,
       );
     default:
-      return new Fault('RUNTIME_REFUSED', said, 'later', error);
+      return new KontikiError('RUNTIME_REFUSED', said, 'later', error);
   }
 }

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ContainerMount, ContainerSpec, Runtime, SandboxSpec } from '#src/base/ports/runtime.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { isCgroupV2, rejectMemoryLimitBelowUsage } from '../engines/cgroup.ts';
 import { killContainerCgroup, setContainerPidsLimit } from '../engines/cgroup-settings.ts';
 import { isContainerProcess } from '../engines/container-processes.ts';
@@ -95,10 +95,15 @@ export function createCriContainers(options: CriContainerOptions): CriContainers
         const most = processesMax.get(id);
         if (most !== undefined) setContainerPidsLimit({ pid: (await readings.inspect(id)).pid, id, log }, most);
       } catch (error) {
-        if (isFault(error, 'RUNTIME_UNAVAILABLE') || isFault(error, 'RUNTIME_NOT_FOUND')) throw error;
+        if (isKontikiError(error, 'RUNTIME_UNAVAILABLE') || isKontikiError(error, 'RUNTIME_NOT_FOUND')) throw error;
         const { state } = await readings.inspect(id);
         if (state === 'running') return;
-        throw new Fault('RUNTIME_START_FAILED', errorMessageOf(error), state === 'exited' ? 'never' : 'later', error);
+        throw new KontikiError(
+          'RUNTIME_START_FAILED',
+          errorMessageOf(error),
+          state === 'exited' ? 'never' : 'later',
+          error,
+        );
       } finally {
         processesMax.delete(id);
         await subPaths.closeOf(id);

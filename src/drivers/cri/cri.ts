@@ -10,7 +10,7 @@ import { createLoop } from '#src/base/loop.ts';
 import { unrefClock } from '#src/drivers/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ImageVerification, Runtime, RuntimeEvent, SandboxState } from '#src/base/ports/runtime.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
 import { dialSandbox, wrapConnectionInTls } from '../engines/dial.ts';
 import { hasCapSysResource } from '../engines/security.ts';
@@ -185,7 +185,7 @@ function sessionCalls(
     async exec(id, { command, tty, stdin, timeoutMs }) {
       if (timeoutMs !== undefined) return execSyncWithTimeout(engine, { containerId: id, command, timeoutMs });
       const { state, pid = 0 } = await readings.inspect(id);
-      if (state !== 'running') throw new Fault('RUNTIME_NOT_FOUND', `container ${id} is not running`, 'never');
+      if (state !== 'running') throw new KontikiError('RUNTIME_NOT_FOUND', `container ${id} is not running`, 'never');
       const wanted = { containerId: id, cmd: command, tty, stdin, stdout: true, stderr: !tty };
       const { url } = await engine.call<{ url: string }>('Exec', wanted);
       return await openCriStreamSession(url, { tty, stdin, onCancel: () => killExecCommand(id, pid, command) });

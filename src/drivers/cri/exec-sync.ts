@@ -3,7 +3,7 @@
  * it kills the command itself on timeout. The timeout counts from the command's start, so a busy engine does not make a
  * healthy container fail its probe.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { ExecSession } from '#src/base/ports/runtime.ts';
 import type { CriEngine } from './client.ts';
 
@@ -29,8 +29,8 @@ export function execSyncWithTimeout(
     .call<Result>('ExecSync', { containerId, cmd: command, timeout }, timeout * 1000 + MARGIN_MS)
     .catch((error: unknown): Result => {
       if (TIMED_OUT.test(errorMessageOf(error))) return { stdout: null, stderr: null, exitCode: KILLED, isLate: true };
-      throw isFault(error, 'RUNTIME_REFUSED')
-        ? new Fault('RUNTIME_START_FAILED', error.message, 'never', error)
+      throw isKontikiError(error, 'RUNTIME_REFUSED')
+        ? new KontikiError('RUNTIME_START_FAILED', error.message, 'never', error)
         : error;
     });
   const exited = result.then(({ exitCode, isLate = false }) => ({ exitCode, isLate }));

@@ -1,6 +1,6 @@
 /** The contents of an image as a volume (KEP-4639): a view of its layers, which containerd keeps and `ctr` mounts. */
 import { mkdirSync, readFileSync } from 'node:fs';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { runCtr } from '../engines/ctr.ts';
 import { listMountsBelow } from '../volumes/tmpfs.ts';
 
@@ -20,8 +20,8 @@ const keep = async (socketPath: string, target: string): Promise<unknown> =>
   await runCtr(socketPath, ['snapshots', 'label', target, 'containerd.io/gc.root=volume']);
 
 /**
- * Mounts an image at `target`. `image` is the full name of an image that is present. Idempotent. Faults:
- * RUNTIME_VOLUME.
+ * Mounts an image at `target`. `image` is the full name of an image that is present. Idempotent.
+ * @throws RUNTIME_VOLUME.
  */
 export async function mountImageVolume(socketPath: string, image: string, target: string): Promise<void> {
   if (listMountsBelow(target).length > 0) {
@@ -36,7 +36,7 @@ export async function mountImageVolume(socketPath: string, image: string, target
     await runCtr(socketPath, ['images', 'mount', image, target]);
     await keep(socketPath, target);
   } catch (error) {
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_VOLUME',
       `the image ${image} cannot be mounted: ${(error as Error).message}`,
       'later',

@@ -3,7 +3,7 @@
  * built here if they are missing.
  */
 import { join } from 'node:path';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type {
@@ -50,7 +50,8 @@ export interface LocalCriImage extends EnsuredImage {
 
 export interface CriImages {
   /**
-   * Returns an image that is present. The caller has already checked that the Pod may use it. Faults: RUNTIME_IMAGE_NEVER_PULL.
+   * Returns an image that is present. The caller has already checked that the Pod may use it.
+   * @throws RUNTIME_IMAGE_NEVER_PULL.
    */
   present(image: string): Promise<LocalCriImage>;
   ensure: EnsureImage<LocalCriImage>;
@@ -90,8 +91,8 @@ export function createCriImages(
     try {
       await engine.call('PullImage', { image: { image }, ...(auth ? { auth } : {}) }, PULL_MS);
     } catch (error) {
-      if (isFault(error, 'RUNTIME_UNAVAILABLE')) throw error;
-      throw new Fault('RUNTIME_IMAGE_PULL', errorMessageOf(error), 'later', error);
+      if (isKontikiError(error, 'RUNTIME_UNAVAILABLE')) throw error;
+      throw new KontikiError('RUNTIME_IMAGE_PULL', errorMessageOf(error), 'later', error);
     }
   }
 
@@ -116,7 +117,7 @@ export function createCriImages(
     making ??= buildCriDemoImage(socketPath, log).finally(() => (making = undefined));
     await making;
     const made = await findImage(image);
-    if (!made) throw new Fault('RUNTIME_IMAGE_PULL', `image '${image}' was made and is not there`, 'later');
+    if (!made) throw new KontikiError('RUNTIME_IMAGE_PULL', `image '${image}' was made and is not there`, 'later');
     return made;
   };
 
@@ -131,7 +132,7 @@ export function createCriImages(
       // use.
       if (found.nameCount > 1) await runCtr(socketPath, ['images', 'rm', found.name]);
       else if ((await usesOf(engine))(found))
-        throw new Fault('RUNTIME_REFUSED', `a container or volume uses the image ${name}`, 'later');
+        throw new KontikiError('RUNTIME_REFUSED', `a container or volume uses the image ${name}`, 'later');
       else await engine.call('RemoveImage', { image: { image: found.imageId } });
       pulled.forget(name);
     },
@@ -146,7 +147,7 @@ export function createCriImages(
     list,
     async save(image) {
       const found = await findImage(image);
-      if (!found) throw new Fault('RUNTIME_NOT_FOUND', `no image ${image}`, 'never');
+      if (!found) throw new KontikiError('RUNTIME_NOT_FOUND', `no image ${image}`, 'never');
       const archive = exportImage(socketPath, found.name);
       return {
         async pump(handle) {

@@ -31,7 +31,8 @@ interface CriStatus {
 }
 
 /**
- * Inspects the engine and installs what it needs to start sandboxes. Faults: RUNTIME_UNAVAILABLE, RUNTIME_UNSUPPORTED.
+ * Inspects the engine and installs what it needs to start sandboxes.
+ * @throws RUNTIME_UNAVAILABLE, RUNTIME_UNSUPPORTED.
  */
 export async function prepareCriEngine(engine: CriEngine, log: Log): Promise<CriEngineInfo> {
   const version = await engine.call<{ runtimeName: string; runtimeVersion: string }>('Version', {}, ANSWER_MS);

@@ -1,5 +1,5 @@
 /** Reads containers' states, termination messages and resource use from containerd and the machine. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ContainerUsage, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { readCgroupUsageOfProcess } from '../engines/cgroup.ts';

@@ -1,7 +1,7 @@
 /** Manages containerd's Pod sandboxes. Each has a file that stores the spec it was created from. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
 import { createPodCgroup, removePodCgroup } from '../engines/pod-cgroup.ts';
 import { buildHostsFile, buildResolvConf, hostResolvConfForPod } from '../engines/pod-files.ts';
@@ -104,7 +104,11 @@ export function createCriSandboxes(options: {
     },
     async run(spec) {
       if (spec.userNamespace)
-        throw new Fault('RUNTIME_UNSUPPORTED', 'spec.hostUsers: with containerd no user namespaces are made', 'never');
+        throw new KontikiError(
+          'RUNTIME_UNSUPPORTED',
+          'spec.hostUsers: with containerd no user namespaces are made',
+          'never',
+        );
       const place = placeOf(spec.podUid, spec.attempt);
       mkdirSync(join(place, 'logs'), { recursive: true });
       const manager = owner.cgroupParent ? 'systemd' : 'cgroupfs';

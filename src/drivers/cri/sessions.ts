@@ -4,7 +4,7 @@ import { request } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
 import { createSpdyConnection, type SpdyConnection, type SpdyStream } from '#src/base/spdy/spdy.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { isContainerProcess, killContainerProcess } from '../engines/container-processes.ts';
 
 const OPEN_MS = 30_000;
@@ -23,11 +23,13 @@ async function dial(url: string): Promise<{ connection: SpdyConnection; socket: 
     });
     sent.once('response', (response) => {
       response.resume();
-      reject(new Fault('RUNTIME_REFUSED', `the engine refuses a stream: status ${response.statusCode}`, 'later'));
+      reject(
+        new KontikiError('RUNTIME_REFUSED', `the engine refuses a stream: status ${response.statusCode}`, 'later'),
+      );
     });
     sent.once('timeout', () => sent.destroy(new Error('no answer')));
     sent.once('error', (error) =>
-      reject(new Fault('RUNTIME_UNAVAILABLE', `the engine's streams: ${errorMessageOf(error)}`, 'later', error)),
+      reject(new KontikiError('RUNTIME_UNAVAILABLE', `the engine's streams: ${errorMessageOf(error)}`, 'later', error)),
     );
     sent.end();
   });
@@ -95,7 +97,7 @@ export async function openCriStreamSession(
           if (cancelled) return;
           // containerd aborts the output of a command that could not start. `exited` has the reason.
           await exited.catch((reason: unknown) => {
-            if (!isFault(reason, 'RUNTIME_START_FAILED')) throw failure;
+            if (!isKontikiError(reason, 'RUNTIME_START_FAILED')) throw failure;
           });
         }
       };
@@ -131,7 +133,7 @@ function exitCodeOf(text: string): number {
   if (said.status === 'Success') return 0;
   const code = said.details?.causes?.find(({ reason }) => reason === 'ExitCode')?.message;
   if (code !== undefined) return Number(code);
-  throw new Fault('RUNTIME_START_FAILED', said.message ?? text, 'never');
+  throw new KontikiError('RUNTIME_START_FAILED', said.message ?? text, 'never');
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Converts containerd's status objects to the types of the Runtime port. Pure. */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
 import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import { CRI_STOP_SIGNAL_KEY } from './specs.ts';
@@ -115,7 +115,7 @@ export const containerStateFromCriList = ({
 
 /** Ignores a not-found error, which means that the object is already removed, and rethrows all others. */
 export function ignoreCriNotFound(error: unknown): undefined {
-  if (!isFault(error, 'RUNTIME_NOT_FOUND')) throw error;
+  if (!isKontikiError(error, 'RUNTIME_NOT_FOUND')) throw error;
 }
 
 /**

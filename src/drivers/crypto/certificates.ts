@@ -13,7 +13,7 @@ import { isIP, isIPv6 } from 'node:net';
 import * as x509 from '@peculiar/x509';
 
 import type { CertificateAuthority, CertificateRequestSpec, CertificateSpec } from '#src/base/ports/crypto.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 /** RSA is supported for the keys that are certified, but never for signing keys. */
@@ -179,9 +179,9 @@ async function readRequest(pem: string): Promise<x509.Pkcs10CertificateRequest> 
     if (await request.verify(webcrypto as never)) return request;
   } catch (error) {
     const message = `this is not a certificate request in PEM: ${errorMessageOf(error)}`;
-    throw new Fault('CERTIFICATE_INVALID', message, 'never', error);
+    throw new KontikiError('CERTIFICATE_INVALID', message, 'never', error);
   }
-  throw new Fault('CERTIFICATE_INVALID', 'the request is not signed with the key it names', 'never');
+  throw new KontikiError('CERTIFICATE_INVALID', 'the request is not signed with the key it names', 'never');
 }
 
 const extendedUsages = { server: x509.ExtendedKeyUsage.serverAuth, client: x509.ExtendedKeyUsage.clientAuth };
@@ -194,11 +194,11 @@ const asWritten = (text: string): { printableString: string } | { utf8String: st
   x509.Name.isPrintableString(text) ? { printableString: text } : { utf8String: text };
 
 /**
- * Rewrites an IPv6 address with an IPv4 suffix in hexadecimal, because the library cannot parse that form. Faults:
- * CERTIFICATE_INVALID.
+ * Rewrites an IPv6 address with an IPv4 suffix in hexadecimal, because the library cannot parse that form.
+ * @throws CERTIFICATE_INVALID.
  */
 function plainAddress(address: string): string {
-  if (isIP(address) === 0) throw new Fault('CERTIFICATE_INVALID', `'${address}' is no IP address`, 'never');
+  if (isIP(address) === 0) throw new KontikiError('CERTIFICATE_INVALID', `'${address}' is no IP address`, 'never');
   return isIPv6(address) && address.includes('.') ? new URL(`http://[${address}]`).hostname.slice(1, -1) : address;
 }
 
@@ -239,7 +239,7 @@ function importPrivateKey(pem: string): Promise<webcrypto.CryptoKey> {
     const der = createPrivateKey(pem).export({ format: 'der', type: 'pkcs8' });
     return webcrypto.subtle.importKey('pkcs8', new Uint8Array(der), algorithm, true, ['sign']);
   } catch (error) {
-    throw new Fault(
+    throw new KontikiError(
       'CERTIFICATE_INVALID',
       `the authority's private key is not readable: ${errorMessageOf(error)}`,
       'never',
@@ -254,7 +254,7 @@ async function importPublicKey(pem: string): Promise<webcrypto.CryptoKey> {
     return await webcrypto.subtle.importKey('spki', der, isRsa ? rsaAlgorithm : algorithm, true, ['verify']);
   } catch (error) {
     const message = `the public key is not a P-256 or RSA key in PEM: ${errorMessageOf(error)}`;
-    throw new Fault('CERTIFICATE_INVALID', message, 'never', error);
+    throw new KontikiError('CERTIFICATE_INVALID', message, 'never', error);
   }
 }
 
@@ -263,6 +263,6 @@ function parse(pem: string): x509.X509Certificate {
     return new x509.X509Certificate(pem);
   } catch (error) {
     const message = `this is not an X.509 certificate in PEM: ${errorMessageOf(error)}`;
-    throw new Fault('CERTIFICATE_INVALID', message, 'never', error);
+    throw new KontikiError('CERTIFICATE_INVALID', message, 'never', error);
   }
 }

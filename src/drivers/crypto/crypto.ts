@@ -19,7 +19,7 @@ import { promisify } from 'node:util';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { splitPemBlocks } from '#src/base/pem.ts';
 import type { CertificateInfo, Crypto, KeyPair, PublicKeyInfo } from '#src/base/ports/crypto.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { openSealedBytes, sealBytes } from './sealing.ts';
 
 /** Creates the real implementation of the Crypto port. */
@@ -97,7 +97,7 @@ function readCertificate(pem: string): CertificateInfo {
     certificate = new NodeCertificate(pem);
   } catch (error) {
     const message = `this is not an X.509 certificate in PEM: ${errorMessageOf(error)}`;
-    throw new Fault('CERTIFICATE_INVALID', message, 'never', error);
+    throw new KontikiError('CERTIFICATE_INVALID', message, 'never', error);
   }
   const { subject, issuer } = certificate.toLegacyObject() as Record<'subject' | 'issuer', Name>;
   const alternatives = (certificate.subjectAltName ?? '').split(', ');
@@ -168,7 +168,7 @@ function agree(privateKeyPem: string, certificatePem: string): Uint8Array {
     const keys = { privateKey: createPrivateKey(privateKeyPem), publicKey: createPublicKey(certificatePem) };
     return new Uint8Array(diffieHellman(keys));
   } catch (error) {
-    throw new Fault(
+    throw new KontikiError(
       'CERTIFICATE_INVALID',
       `the certificate has no usable key: ${errorMessageOf(error)}`,
       'never',
@@ -184,6 +184,11 @@ function describePublicKey(pem: string): PublicKeyInfo {
     const der = key.export({ format: 'der', type: 'spki' });
     return { keyId: createHash('sha256').update(der).digest('base64url'), x, y };
   } catch (error) {
-    throw new Fault('CERTIFICATE_INVALID', `the public key is not readable: ${errorMessageOf(error)}`, 'never', error);
+    throw new KontikiError(
+      'CERTIFICATE_INVALID',
+      `the public key is not readable: ${errorMessageOf(error)}`,
+      'never',
+      error,
+    );
   }
 }

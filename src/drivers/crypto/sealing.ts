@@ -1,6 +1,6 @@
 /** Authenticated encryption with AES-256-GCM. The sealed form is the nonce, the ciphertext and the tag. */
 import { type CipherGCM, createCipheriv, createDecipheriv, type DecipherGCM, randomBytes } from 'node:crypto';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { freeBuffer } from '#src/base/free-buffer.ts';
 
 const nonceBytes = 12;
@@ -19,7 +19,7 @@ export function sealBytes(key: Uint8Array, plain: Uint8Array, context: string): 
   return sealed;
 }
 
-/** Decrypts what `sealBytes` has encrypted. Faults: SEAL_BROKEN. */
+/** Decrypts what `sealBytes` has encrypted. @throws SEAL_BROKEN. */
 export function openSealedBytes(key: Uint8Array, sealed: Uint8Array, context: string, into?: Uint8Array): Uint8Array {
   assert(key.length === keyBytes, `a sealing key has ${key.length} bytes instead of ${keyBytes}`);
   try {
@@ -33,7 +33,7 @@ export function openSealedBytes(key: Uint8Array, sealed: Uint8Array, context: st
     return plain;
   } catch (error) {
     const message = `the sealed bytes of ${context} do not open: another key, another context, or damage`;
-    throw new Fault('SEAL_BROKEN', message, 'never', error);
+    throw new KontikiError('SEAL_BROKEN', message, 'never', error);
   }
 }
 

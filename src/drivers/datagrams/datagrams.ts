@@ -2,7 +2,7 @@
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { connect, createServer, isIPv6, type Server, type Socket } from 'node:net';
 import type { Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { serveUdpBursts, type UdpPacketServer, type UdpPacketServerOptions } from './udp-bursts.ts';
 
 const TCP_CONNECTIONS_MAX = 256;
@@ -25,13 +25,13 @@ export function createSocketDatagrams(): Datagrams {
   return { serve, ask: sendQuery };
 }
 
-function listenFault(error: NodeJS.ErrnoException, host: string, port: number): Fault {
+function listenError(error: NodeJS.ErrnoException, host: string, port: number): KontikiError {
   const where = `${isIPv6(host) ? `[${host}]` : host}:${port}`;
   if (error.code === 'EADDRINUSE')
-    return new Fault('DATAGRAM_ADDRESS_IN_USE', `${where} is in use by another program`, 'later', error);
+    return new KontikiError('DATAGRAM_ADDRESS_IN_USE', `${where} is in use by another program`, 'later', error);
   if (error.code === 'EACCES')
-    return new Fault('DATAGRAM_PERMISSION', `listening on ${where} needs privileges`, 'never', error);
-  return new Fault('DATAGRAM_ADDRESS', `cannot listen on ${where}: ${error.message}`, 'later', error);
+    return new KontikiError('DATAGRAM_PERMISSION', `listening on ${where} needs privileges`, 'never', error);
+  return new KontikiError('DATAGRAM_ADDRESS', `cannot listen on ${where}: ${error.message}`, 'later', error);
 }
 
 /**
@@ -58,7 +58,7 @@ async function servePackets({
 }: UdpPacketServerOptions): Promise<UdpPacketServer> {
   const udp = udpSocket(host, isShared);
   const port = await new Promise<number>((resolve, reject) => {
-    udp.once('error', (error) => reject(listenFault(error, host, options.port)));
+    udp.once('error', (error) => reject(listenError(error, host, options.port)));
     udp.bind({ address: host, port: options.port, exclusive: true }, () => resolve(udp.address().port));
   }).catch((error: unknown) => {
     udp.close();
@@ -90,7 +90,7 @@ async function serve(options: Serve): Promise<DatagramServer> {
     try {
       return await serveUdpAndTcp(options);
     } catch (error) {
-      if (options.port !== 0 || !isFault(error, 'DATAGRAM_ADDRESS_IN_USE') || attempt === PORT_ATTEMPTS_MAX)
+      if (options.port !== 0 || !isKontikiError(error, 'DATAGRAM_ADDRESS_IN_USE') || attempt === PORT_ATTEMPTS_MAX)
         throw error;
     }
 }
@@ -126,7 +126,7 @@ const ignore = (): void => undefined;
 
 function listen(server: Server, where: { host: string; port: number; reusePort: boolean }): Promise<void> {
   return new Promise((resolve, reject) => {
-    server.once('error', (error) => reject(listenFault(error, where.host, where.port)));
+    server.once('error', (error) => reject(listenError(error, where.host, where.port)));
     server.listen({ ...where, exclusive: true }, () => {
       server.removeAllListeners('error').on('error', ignore);
       resolve();
@@ -178,7 +178,7 @@ function messagesOf(handle: (message: Buffer) => void): (chunk: Buffer) => void 
 function sendQuery(options: Ask): Promise<Uint8Array> {
   const { host, port } = options.target;
   return new Promise((resolve, reject) => {
-    const finished = (error: Fault | undefined, reply?: Uint8Array): void => {
+    const finished = (error: KontikiError | undefined, reply?: Uint8Array): void => {
       clearTimeout(timer);
       end();
       if (error) reject(error);
@@ -186,7 +186,7 @@ function sendQuery(options: Ask): Promise<Uint8Array> {
     };
     const unreachable = (error: Error): void =>
       finished(
-        new Fault('DATAGRAM_UNREACHABLE', `${host}:${port} cannot be reached: ${error.message}`, 'later', error),
+        new KontikiError('DATAGRAM_UNREACHABLE', `${host}:${port} cannot be reached: ${error.message}`, 'later', error),
       );
     const take = (reply: Uint8Array): void => {
       if (options.accept(reply)) finished(undefined, reply);
@@ -195,7 +195,9 @@ function sendQuery(options: Ask): Promise<Uint8Array> {
       options.way === 'udp' ? queryOverUdp(options, take, unreachable) : queryOverTcp(options, take, unreachable);
     const timer = setTimeout(
       () =>
-        finished(new Fault('DATAGRAM_TIMEOUT', `${host}:${port} gave no answer in ${options.timeoutMs} ms`, 'later')),
+        finished(
+          new KontikiError('DATAGRAM_TIMEOUT', `${host}:${port} gave no answer in ${options.timeoutMs} ms`, 'later'),
+        ),
       options.timeoutMs,
     );
   });

@@ -1,7 +1,7 @@
 /** Runs the operator's command that has a provider route the sites' address to this machine. */
 import { spawn } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { SiteAddressAnnouncer } from '#src/base/ports/dataplane.ts';
 import { signalUnlessGone } from '../system/process-identity.ts';
 
@@ -50,5 +50,5 @@ export const runSiteAddressCommand: SiteAddressAnnouncer['route'] = async (
   if (failure === undefined) return;
   // The arguments are left out, since they may hold a token.
   const said = output.replaceAll(/[\s\p{Cc}]+/gu, ' ').trim();
-  throw new Fault('DATAPLANE_COMMAND', `${program} ${failure}${said && `: ${said}`}`, 'later');
+  throw new KontikiError('DATAPLANE_COMMAND', `${program} ${failure}${said && `: ${said}`}`, 'later');
 };

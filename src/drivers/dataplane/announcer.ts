@@ -4,7 +4,7 @@
  * has died releases its addresses by itself. The machine's own servers cannot be reached at these addresses.
  */
 import { networkInterfaces } from 'node:os';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork, SiteAddressAnnouncer, SiteAddressPorts } from '#src/base/ports/dataplane.ts';
 import { createProber } from '../probes/probes.ts';
@@ -147,14 +147,14 @@ export function createSiteAddressAnnouncer(
       await announcer.apply(current, [ip], how);
       const device = announcer.deviceOf(ip);
       if (device === undefined)
-        throw new Fault(
+        throw new KontikiError(
           'DATAPLANE_COMMAND',
           `this machine has no route to ${ip}, or has it as a permanent address`,
           'later',
         );
       // Node lists only links with a carrier. The cluster would not notice this one if it uses another cable.
       if (!(device in networkInterfaces()))
-        throw new Fault('DATAPLANE_COMMAND', `the link ${device} of ${ip} is down`, 'later');
+        throw new KontikiError('DATAPLANE_COMMAND', `the link ${device} of ${ip} is down`, 'later');
     },
     async release() {
       if (heldIn !== undefined) await announcer.apply(heldIn, []);

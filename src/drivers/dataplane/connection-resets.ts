@@ -5,7 +5,7 @@
  * also frees clients outside this machine, whose next packet reaches another endpoint and is reset there.
  */
 import { createCidrMatcher } from '#src/base/cidr.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { ConnectionResets, NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { deleteConntrackFlows } from './conntrack.ts';

@@ -4,7 +4,7 @@
  * so that the next packet selects a new endpoint.
  */
 import { networkInterfaces } from 'node:os';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import { runSystemCommand } from '../system/commands.ts';
 
@@ -100,6 +100,6 @@ export function createConntrackFlowCleaner(
 export async function deleteConntrackFlows(program: string, which: readonly string[]): Promise<void> {
   await runSystemCommand(program, ['-D', ...which]).catch((error: unknown) => {
     // The flow expired in the meantime.
-    if (!(isFault(error) && error.message.includes('0 flow entries'))) throw error;
+    if (!(isKontikiError(error) && error.message.includes('0 flow entries'))) throw error;
   });
 }

@@ -4,7 +4,7 @@
  * Read next: routed.ts, service-nftables.ts (the table as text), leftovers.ts.
  */
 import { hash, randomBytes } from 'node:crypto';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import { runSystemCommand } from '../system/commands.ts';

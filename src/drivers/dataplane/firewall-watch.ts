@@ -3,7 +3,7 @@ import { networkInterfaces } from 'node:os';
 import type { NetworkCheckResult, NodeNetwork, ServedPort } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { runReportingProblem } from '#src/base/problems.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { findFirewalldChain, type FirewallVerdict, judgeFirewalls, parseNftChains } from './firewall.ts';

@@ -7,7 +7,7 @@
  * part that it does not understand.
  */
 import { readFileSync } from 'node:fs';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { clusterNetDevicePrefix } from './devices.ts';

@@ -1,7 +1,7 @@
 /** Prepares the host for Pod networking: a bridge with the node's address, routes, and kernel settings. */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { normalizeIpv6Range } from '#src/base/cidr.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { runSystemCommand } from '../system/commands.ts';
@@ -65,7 +65,7 @@ export async function prepareHostNetwork(ip: string, network: NodeNetwork): Prom
   ]);
 }
 
-/** Switches forwarding on again where another program has switched it off. Faults: DATAPLANE_SYSCTL. */
+/** Switches forwarding on again where another program has switched it off. @throws DATAPLANE_SYSCTL. */
 export function ensureIpForwarding({ ipv6 }: NodeNetwork, log: Log): void {
   if (set(IP_FORWARD, '1')) logRestoredNetworkState(log, 'net.ipv4.ip_forward was set to 0');
   if (ipv6 === undefined || readFileSync(`${IPV6_SETTINGS}/all/forwarding`, 'utf8').trim() === '1') return;
@@ -141,7 +141,7 @@ function set(file: string, value: string): boolean {
     writeFileSync(file, value);
     return true;
   } catch (error) {
-    throw new Fault(
+    throw new KontikiError(
       'DATAPLANE_SYSCTL',
       `cannot set ${file} to ${value}: ${errorMessageOf(error)}; Pods would not reach each other`,
       'never',

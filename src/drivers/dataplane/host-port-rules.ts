@@ -7,7 +7,7 @@ import { createCidrMatcher } from '#src/base/cidr.ts';
 import type { NodeNetwork, PodNetworkAttachment, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HostPort } from '#src/base/ports/runtime.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { hostPortAddressesOf, type HostPortAddresses } from '../host-ports/listen-addresses.ts';
 import { runSystemCommand } from '../system/commands.ts';
 import { nftFamiliesOfNetwork, nodeNetworkForIpFamily, NFT_IPV4, NFT_IPV6, type NftFamily } from './family.ts';

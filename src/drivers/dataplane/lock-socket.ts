@@ -10,7 +10,7 @@ import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { peerCredentialsOf } from '../socket-handover.ts';
 
 /** A name that is in use and accepts no connection is between two holders. If it stays so, a stranger has it. */
@@ -19,7 +19,8 @@ const UNANSWERED_PAUSE_MS = 20;
 
 /**
  * Returns the listening socket, or a connection to the process that has the lock. Neither keeps this process alive.
- * `onWaiter` gets the connections of those who wait. Faults: DATAPLANE_LOCK.
+ * `onWaiter` gets the connections of those who wait.
+ * @throws DATAPLANE_LOCK.
  */
 export async function takeLockSocket(
   name: string,
@@ -62,7 +63,8 @@ function tryListen(server: Server, name: string): Promise<boolean> {
     server.removeAllListeners('error').removeAllListeners('listening');
     server.on('error', (error: NodeJS.ErrnoException) => {
       if (error.code === 'EADDRINUSE') resolve(false);
-      else reject(new Fault('DATAPLANE_LOCK', `cannot take the data plane lock: ${error.message}`, 'later', error));
+      else
+        reject(new KontikiError('DATAPLANE_LOCK', `cannot take the data plane lock: ${error.message}`, 'later', error));
     });
     server.listen(`\0${name}`, () => resolve(true));
   });

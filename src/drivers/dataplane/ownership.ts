@@ -5,7 +5,7 @@
  */
 import type { Server, Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { takeLockSocket } from './lock-socket.ts';
 
 /** A random part is added, so that two processes that gave way to each other do not collide again. */
@@ -84,7 +84,7 @@ export function createDataplaneLock(name: string): DataplaneLock {
       if (!released) return;
       // The lock was acquired just as `release` was called.
       await free();
-      throw new Fault('DATAPLANE_RELEASED', 'the data plane was released while waiting for its lock', 'never');
+      throw new KontikiError('DATAPLANE_RELEASED', 'the data plane was released while waiting for its lock', 'never');
     },
     owns: () => held !== undefined && !released,
     async during(work) {

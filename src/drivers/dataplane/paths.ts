@@ -4,7 +4,7 @@
  * may not be fragmented.
  */
 import { isIP } from 'node:net';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
 
 /** A path is measured again after this time, since uplinks, gateways and their MTUs change. */
@@ -76,7 +76,7 @@ export function createNetworkPathFinder(ip: string, nowMs: () => number = () => 
       );
       return answers.split('\n').flatMap((line) => JSON.parse(line || '[]') as RouteAnswer[]);
     } catch (error) {
-      if (!isFault(error, 'DATAPLANE_COMMAND')) throw error;
+      if (!isKontikiError(error, 'DATAPLANE_COMMAND')) throw error;
     }
     // "Network is unreachable" for one address fails the batch.
     if (addresses.length === 1) return [];

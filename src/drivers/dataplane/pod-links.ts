@@ -6,7 +6,7 @@ import { readFileSync, readlinkSync } from 'node:fs';
 import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import type { NodeNetwork, PodNetworkAttachment } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { runSystemCommand } from '../system/commands.ts';
 import { attachPodLink, hostVethSetupCommands } from './attach.ts';
 import { podDeviceName } from './devices.ts';
@@ -41,7 +41,7 @@ export function createPodNetworkLinks(options: {
   async function connect(pod: PodNetworkAttachment, network: NodeNetwork): Promise<void> {
     const namespace = namespaceOf(pod);
     if (namespace === undefined)
-      throw new Fault(
+      throw new KontikiError(
         'DATAPLANE_POD_GONE',
         `the process that held the network of pod ${pod.podUid} has exited`,
         'later',
@@ -107,7 +107,7 @@ function linkOf(
   assert(pid, `netns path ${pod.netnsPath} is not /proc/<pid>/ns/net`);
   // Setting a Pod's address and default route in the machine's own network namespace would cut the machine off.
   if (namespace === readlinkSync('/proc/self/ns/net'))
-    throw new Fault(
+    throw new KontikiError(
       'DATAPLANE_NAMESPACE',
       `process ${pid} of pod ${pod.podUid} has no network namespace of its own`,
       'later',

@@ -7,7 +7,7 @@
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 import type { Dataplane, NetworkCheckResult, NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { createAddressAnnouncer, createSiteAddressAnnouncer } from './announcer.ts';
 import { createConnectionResets } from './connection-resets.ts';
 import { createConntrackFlowCleaner } from './conntrack.ts';
@@ -256,7 +256,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
         log.problems.ended(NOT_ATTACHED);
       } catch (error) {
         // A Pod that has exited says nothing about the network of others.
-        if (isFault(error, 'DATAPLANE_POD_GONE')) throw error;
+        if (isKontikiError(error, 'DATAPLANE_POD_GONE')) throw error;
         log.problems.failed(NOT_ATTACHED, errorMessageOf(error));
         // The next self-test finds out whether any Pod can be connected.
         testNamespace.close();
@@ -295,7 +295,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       return owns() || !(await lacksSelfTest(tools.nft, known())) ? results : PENDING;
     },
     async cross(wanted) {
-      if (ended) throw new Fault('DATAPLANE_RELEASED', 'the data plane was removed', 'never');
+      if (ended) throw new KontikiError('DATAPLANE_RELEASED', 'the data plane was removed', 'never');
       try {
         return await crossings(known(), wanted);
       } finally {

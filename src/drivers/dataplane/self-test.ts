@@ -15,7 +15,7 @@ import type {
   NetworkSelfTestResults,
   NodeNetwork,
 } from '#src/base/ports/dataplane.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { ipv4ToNumber } from '#src/base/ip-numbers.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { setPauseTolerantTimeout } from '../system/fair-wait.ts';
@@ -70,7 +70,7 @@ Promise.all([service, server ? resolve().catch((error) => error.code) : null]).t
 });
 `;
 
-/** Tests Services and DNS from the test namespace. Faults: DATAPLANE_COMMAND if the test itself cannot run. */
+/** Tests Services and DNS from the test namespace. @throws DATAPLANE_COMMAND if the test itself cannot run. */
 export async function testNetworkFromPod(
   namespace: SelfTestNetns,
   network: NodeNetwork,
@@ -82,7 +82,7 @@ export async function testNetworkFromPod(
   try {
     command = await namespace.enter();
   } catch (error) {
-    if (!isFault(error, 'DATAPLANE_ATTACH')) throw error;
+    if (!isKontikiError(error, 'DATAPLANE_ATTACH')) throw error;
     return {
       services: { result: 'failed', detail: error.message },
       dns: { result: 'not measured', detail: 'Pods have no network' },

@@ -5,7 +5,7 @@
 import type { DataplaneServicePort, NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { runSystemCommand } from '../system/commands.ts';
 import { clusterNetDevicePrefix } from './devices.ts';
 import { serviceWithoutRareFeatures } from './reduced-rules.ts';

@@ -5,7 +5,7 @@
 import type { DataplaneServicePort, NodeNetwork, ServiceRuleContext } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { runReportingProblem } from '#src/base/problems.ts';
 import { clusterNetDevicePrefix } from './devices.ts';
 import { NFT_IPV4, NFT_IPV6, nodeNetworkForIpFamily } from './family.ts';

@@ -16,7 +16,7 @@ import { NFT_IPV4, type NftFamily } from './family.ts';
 import { serviceNftMapsAndSets } from './service-elements.ts';
 import { endpointSelectionRules, needsSessionAffinityMap, sessionAffinityNftMap } from './targets.ts';
 import { ServiceNftTable, type ServiceNftTableChange } from './service-table.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 
 const keyOf = ({ ip }: NftFamily): string => `${ip} daddr . meta l4proto . th dport`;
 /**

@@ -7,7 +7,7 @@ import { randomInt } from 'node:crypto';
 import { createCidrMatcher } from '#src/base/cidr.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { runInTimeSlices, TimeSlicer } from '#src/base/slices.ts';
 import { createClock } from '../clock.ts';
 import { runSystemCommand } from '../system/commands.ts';

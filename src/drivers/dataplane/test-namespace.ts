@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { splitCidr, ipv4RangeSize, ipv4AtOffset } from '#src/base/cidr.ts';
 import type { PodNetworkAttachment } from '#src/base/ports/dataplane.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { findProgram } from '../system/commands.ts';
 
 const START_MS_MAX = 10_000;
@@ -33,10 +33,10 @@ export interface SelfTestSockets {
 export interface SelfTestNetns {
   /**
    * Returns the command that runs a program inside the test namespace. The first call creates the namespace.
-   * Faults: DATAPLANE_ATTACH when it cannot be connected, DATAPLANE_COMMAND when it cannot be created.
+   * @throws DATAPLANE_ATTACH when it cannot be connected, DATAPLANE_COMMAND when it cannot be created.
    */
   enter(): Promise<[string, ...string[]]>;
-  /** The namespace's sockets; the same object is returned until the namespace is closed. Faults: as for `enter`. */
+  /** The namespace's sockets; the same object is returned until the namespace is closed. @throws as for `enter`. */
   sockets(): Promise<SelfTestSockets>;
   /** Closes the test namespace. The next use creates and connects a new namespace. */
   close(): void;
@@ -79,7 +79,7 @@ export function createSelfTestNetns(options: {
       return child;
     } catch (error) {
       child.kill('SIGKILL');
-      throw new Fault('DATAPLANE_ATTACH', `a Pod cannot be connected: ${errorMessageOf(error)}`, 'later', error);
+      throw new KontikiError('DATAPLANE_ATTACH', `a Pod cannot be connected: ${errorMessageOf(error)}`, 'later', error);
     }
   }
 
@@ -123,13 +123,13 @@ function closeSockets({ listener, sender }: Partial<SelfTestSockets>): void {
 }
 
 /**
- * Resolves when `whenReady` calls its callback. Faults: DATAPLANE_COMMAND if the program exits before that, or takes
- * too long.
+ * Resolves when `whenReady` calls its callback.
+ * @throws DATAPLANE_COMMAND if the program exits before that, or takes too long.
  */
 async function untilReady(child: ChildProcess, what: string, whenReady: (ready: () => void) => void): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   let said = '';
-  const fail = (why: string): void => reject(new Fault('DATAPLANE_COMMAND', `${what} failed: ${why}`, 'later'));
+  const fail = (why: string): void => reject(new KontikiError('DATAPLANE_COMMAND', `${what} failed: ${why}`, 'later'));
   child.on('error', (error) => fail(error.message));
   child.on('close', (code, signal) => fail(said.trim() || (signal ?? `exit code ${code}`)));
   child.stderr?.on('data', (data: Buffer) => (said = String(data)));

@@ -6,7 +6,7 @@
  * userspace-udp.ts.
  */
 import { isIPv4 } from 'node:net';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Dataplane, NodeNetwork, RemotePodDialer } from '#src/base/ports/dataplane.ts';
 import { isIpv4Loopback } from '../host-ports/listen-addresses.ts';

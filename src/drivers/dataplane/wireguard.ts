@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { enableDeviceIpv6, wireguardDeviceName } from './devices.ts';
 

@@ -1,6 +1,6 @@
 /**
  * Implements the Disk port on a node's data directory in the machine's file system.
- * Owns: the mapping of errno to Faults that name the path and the remedy.
+ * Owns: the mapping of errno to KontikiErrors that name the path and the remedy.
  * Imports: ports, base.
  * Read next: lock.ts (how one process holds the directory).
  */
@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { constants, fdatasyncSync, statfsSync, writevSync } from 'node:fs';
 import { access, type FileHandle, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { lockDataDirectory } from './lock.ts';
 import { DiskSyncPacer } from './sync-pace.ts';
@@ -191,17 +191,17 @@ function codeOf(error: unknown): string | undefined {
   return error instanceof Error && 'code' in error ? String(error.code) : undefined;
 }
 
-/** Returns a handler for `.catch` that throws the Fault for an errno: what was tried, what happened and what helps. */
+/** Returns a handler for `.catch` that throws the KontikiError for an errno: what was tried, what happened and what helps. */
 function rethrow(verb: string, full: string, onlyReads = false): (error: unknown) => never {
   return (error) => {
-    if (error instanceof Fault) throw error;
+    if (error instanceof KontikiError) throw error;
     const tried = `could not ${verb} ${full}`;
     switch (codeOf(error)) {
       case 'ENOSPC':
       case 'EDQUOT':
-        throw new Fault('DISK_FULL', `${tried}: the disk or quota is full; free space there`, 'later', error);
+        throw new KontikiError('DISK_FULL', `${tried}: the disk or quota is full; free space there`, 'later', error);
       case 'EROFS':
-        throw new Fault(
+        throw new KontikiError(
           'DISK_PERMISSION',
           `${tried}: the file system is read-only; the kernel remounts it after a disk error; see dmesg`,
           'never',
@@ -211,16 +211,16 @@ function rethrow(verb: string, full: string, onlyReads = false): (error: unknown
       case 'EPERM': {
         const right = onlyReads ? 'read access' : 'write access or choose another data directory';
         const remedy = `give user ${process.getuid?.() ?? ''} ${right}`;
-        throw new Fault('DISK_PERMISSION', `${tried}: ${errorMessageOf(error)}; ${remedy}`, 'never', error);
+        throw new KontikiError('DISK_PERMISSION', `${tried}: ${errorMessageOf(error)}; ${remedy}`, 'never', error);
       }
       case 'ENOENT':
       case 'ENOTDIR':
-        throw new Fault('DISK_NOT_FOUND', `${tried}: there is no such file or directory`, 'never', error);
+        throw new KontikiError('DISK_NOT_FOUND', `${tried}: there is no such file or directory`, 'never', error);
       case 'EMFILE':
       case 'ENFILE':
-        throw new Fault('DISK_IO', `${tried}: too many open files; raise the limit (ulimit -n)`, 'later', error);
+        throw new KontikiError('DISK_IO', `${tried}: too many open files; raise the limit (ulimit -n)`, 'later', error);
       default:
-        throw new Fault(
+        throw new KontikiError(
           'DISK_IO',
           `${tried}: ${errorMessageOf(error)}; check the disk and the kernel's log`,
           'never',

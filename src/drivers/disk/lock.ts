@@ -17,7 +17,7 @@ import { randomUUID } from 'node:crypto';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { access, chmod, constants, link, mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { startTimeInStat } from '#src/base/process-stat.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { unrefClock } from '../clock.ts';
@@ -41,9 +41,13 @@ const lookMs = 2000;
 
 /**
  * Locks `root` until this process exits or the returned function is called. `lost` is called if the lock disappears in
- * the meantime: open files outlive their directory, so nothing else would notice. Faults: DISK_LOCKED.
+ * the meantime: open files outlive their directory, so nothing else would notice.
+ * @throws DISK_LOCKED.
  */
-export async function lockDataDirectory(root: string, lost?: (fault: Fault) => void): Promise<() => Promise<void>> {
+export async function lockDataDirectory(
+  root: string,
+  lost?: (fault: KontikiError) => void,
+): Promise<() => Promise<void>> {
   const directory = join(root, 'lock');
   releaseStartupDiskReserve(root);
   // `recursive` is not used, because it reports a read-only file system as a missing directory.
@@ -57,7 +61,7 @@ export async function lockDataDirectory(root: string, lost?: (fault: Fault) => v
     await chmod(directory, 0o755).catch(() => undefined);
     const lock = await takeGeneration(directory, root);
     const endKeeping = await maintainStartupDiskReserve(root);
-    const endLooking = lost === undefined ? undefined : watchLock(lock, () => lost(removedFault(root)));
+    const endLooking = lost === undefined ? undefined : watchLock(lock, () => lost(removedError(root)));
     return async () => {
       endLooking?.();
       await endKeeping();
@@ -122,9 +126,9 @@ export async function dataDirectoryHolderPid(root: string): Promise<number | und
   return holder !== undefined && isAlive(holder) ? holder.pid : undefined;
 }
 
-function removedFault(root: string): Fault {
+function removedError(root: string): KontikiError {
   const why = `${root} was removed while this node ran; nothing it writes would be kept`;
-  return new Fault('DISK_NOT_FOUND', `${why}. Run 'kontiki down' before you delete a data directory`, 'never');
+  return new KontikiError('DISK_NOT_FOUND', `${why}. Run 'kontiki down' before you delete a data directory`, 'never');
 }
 
 const isMissing = (error: unknown): boolean => codeOf(error) === 'ENOENT';
@@ -152,8 +156,8 @@ async function lockByKernel(directory: string, root: string): Promise<() => void
   throw heldBy(root, 'a process of another container, or of another machine');
 }
 
-function heldBy(root: string, whom: string): Fault {
-  return new Fault(
+function heldBy(root: string, whom: string): KontikiError {
+  return new KontikiError(
     'DISK_LOCKED',
     `${root} is held by ${whom}; stop it or give this node another data directory`,
     'never',
@@ -178,7 +182,11 @@ async function takeGeneration(directory: string, root: string): Promise<Lock> {
   } finally {
     await rm(draft, { force: true });
   }
-  throw new Fault('DISK_LOCKED', `many processes want ${root} at once; start one node per data directory`, 'later');
+  throw new KontikiError(
+    'DISK_LOCKED',
+    `many processes want ${root} at once; start one node per data directory`,
+    'later',
+  );
 }
 
 async function takeNext(directory: string, draft: string, root: string): Promise<number | undefined> {

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerResources, ContainerSpec } from '#src/base/ports/runtime.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { isCgroupV2, rejectMemoryLimitBelowUsage } from '../engines/cgroup.ts';
 import { killContainerCgroup, setContainerOomGroup } from '../engines/cgroup-settings.ts';
 import { createTerminationMessageFile } from '../engines/message-files.ts';
@@ -16,7 +16,7 @@ import {
 import { makeMountPoints } from '../volumes/mount-points.ts';
 import { containerOpenFilesMax } from './open-files.ts';
 import { explainSnapFailure } from './snap.ts';
-import { callDockerEngine, dockerEngineFault, dockerErrorMessage, dockerErrorStatus } from './engine.ts';
+import { callDockerEngine, dockerEngineError, dockerErrorMessage, dockerErrorStatus } from './engine.ts';
 import { volumeFoldersOf } from '../volumes/volumes.ts';
 import {
   sandboxFilesDirectory,
@@ -119,7 +119,7 @@ export async function createContainer(
     // The sandbox was removed while this container was being created, so its removal missed the container.
     if (sandboxless?.isStopped) {
       await removeDockerContainer(host, id);
-      throw new Fault('RUNTIME_NOT_FOUND', `the sandbox of pod ${sandboxless.spec.podName} is gone`, 'later');
+      throw new KontikiError('RUNTIME_NOT_FOUND', `the sandbox of pod ${sandboxless.spec.podName} is gone`, 'later');
     }
     const { memoryBytes = Infinity } = spec.resources;
     if (memoryBytes < DOCKER_MEMORY_BYTES_MIN)
@@ -145,7 +145,7 @@ async function groupsOf(
     const ofImage = await host.imageGroups(spec.engineImage ?? spec.image, user);
     return { supplementalGroups: [...new Set([...ofImage, ...supplementalGroups])], notes: [] };
   } catch (error) {
-    if (isFault(error, 'RUNTIME_UNAVAILABLE')) throw error;
+    if (isKontikiError(error, 'RUNTIME_UNAVAILABLE')) throw error;
     return {
       supplementalGroups,
       notes: [`the user lacks the groups that the image gives it: ${errorMessageOf(error)}`],
@@ -219,7 +219,7 @@ async function requireVolumes(host: DockerDriverState, id: string): Promise<void
   await killSandboxlessContainer(host, id, pid);
   const why = `the container engine does not see the volume that this node has mounted at ${join(host.directory, hidden)}`;
   host.log.problems.failed(MOUNTS_HIDDEN, why);
-  throw new Fault('RUNTIME_START_FAILED', why, 'never');
+  throw new KontikiError('RUNTIME_START_FAILED', why, 'never');
 }
 
 async function startOnEngine(host: DockerDriverState, id: string): Promise<void> {
@@ -232,9 +232,9 @@ async function startOnEngine(host: DockerDriverState, id: string): Promise<void>
     if (status === 304) return; // The container is already running.
     const said = dockerErrorMessage(error);
     if (status === undefined || /no such container/i.test(said))
-      throw dockerEngineFault(engine, error, 'start container');
+      throw dockerEngineError(engine, error, 'start container');
     // 409 means that the sandbox has died. Any other error is caused by the command, its working directory or a mount.
-    throw new Fault('RUNTIME_START_FAILED', said, status === 409 ? 'later' : 'never', error);
+    throw new KontikiError('RUNTIME_START_FAILED', said, status === 409 ? 'later' : 'never', error);
   } finally {
     // Release the node's subPath bind mounts. A started container has its own copies of them.
     await host.subPaths.closeOf(id);
@@ -260,7 +260,7 @@ export async function signalContainer(host: DockerDriverState, id: string, signa
   } catch (error) {
     // The container has already exited; Podman reports that with status 500.
     if (dockerErrorStatus(error) === 409 || /can only kill running containers/.test(dockerErrorMessage(error))) return;
-    throw dockerEngineFault(engine, error, `signal ${signal}`);
+    throw dockerEngineError(engine, error, `signal ${signal}`);
   } finally {
     known.delete(id);
   }
@@ -280,7 +280,7 @@ export async function removeDockerContainer(host: DockerDriverState, id: string)
   } catch (error) {
     // 409 means that another client is removing the container right now.
     if (dockerErrorStatus(error) !== 404 && dockerErrorStatus(error) !== 409)
-      throw dockerEngineFault(engine, error, 'remove container');
+      throw dockerEngineError(engine, error, 'remove container');
   }
   if (message !== undefined) rmSync(message, { force: true });
   await sandboxlessPods.forget(id);

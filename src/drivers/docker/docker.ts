@@ -8,7 +8,7 @@
 import { join } from 'node:path';
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type {
@@ -264,14 +264,14 @@ async function placeOf(
   port: number,
 ): Promise<Pick<SandboxState, 'ip' | 'netnsPath'>> {
   const over = (): Error =>
-    new Fault('RUNTIME_NOT_FOUND', `sandbox ${sandboxId.slice(0, 12)} does not run any more`, 'later');
+    new KontikiError('RUNTIME_NOT_FOUND', `sandbox ${sandboxId.slice(0, 12)} does not run any more`, 'later');
   const sandboxless = await host.sandboxlessPods.find(sandboxId);
   if (sandboxless) {
     const netnsPath = sandboxlessPodNetnsPath(sandboxless);
     if (sandboxless.spec.hostNetwork) return {};
     if (netnsPath === undefined && !sandboxless.isStopped)
       // The container is between two restarts.
-      throw new Fault('RUNTIME_DIAL', `dial tcp port ${port} in the Pod: connect: connection refused`, 'later');
+      throw new KontikiError('RUNTIME_DIAL', `dial tcp port ${port} in the Pod: connect: connection refused`, 'later');
     if (netnsPath === undefined) throw over();
     return { netnsPath, ...(sandboxless.spec.podIp === undefined ? {} : { ip: sandboxless.spec.podIp }) };
   }

@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { DockerOptions } from 'dockerode';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 
 export const DEFAULT_DOCKER_SOCKET = '/var/run/docker.sock';
 const TLS_FILES = { ca: 'ca.pem', cert: 'cert.pem', key: 'key.pem' } as const;
@@ -18,8 +18,8 @@ export interface DockerEngineAddress {
 }
 
 /**
- * Resolves the engine's address. Faults: RUNTIME_UNAVAILABLE if the current context cannot be read; like `docker`, it
- * does not fall back to another engine.
+ * Resolves the engine's address.
+ * @throws RUNTIME_UNAVAILABLE if the current context cannot be read; like `docker`, it does not fall back to another engine.
  */
 export function resolveDockerEngineAddress(environment: NodeJS.ProcessEnv = process.env): DockerEngineAddress {
   const { DOCKER_HOST: host, DOCKER_CONTEXT: named, DOCKER_CONFIG: given, HOME: home } = environment;
@@ -66,7 +66,7 @@ function addressOfContext(folder: string, context: string): DockerEngineAddress 
   } catch (error) {
     const message = `the Docker context '${context}' cannot be read: ${errorMessageOf(error)}`;
     const remedy = "choose another with 'docker context use', or set DOCKER_HOST";
-    throw new Fault('RUNTIME_UNAVAILABLE', `${message}; ${remedy}`, 'never', error);
+    throw new KontikiError('RUNTIME_UNAVAILABLE', `${message}; ${remedy}`, 'never', error);
   }
 }
 

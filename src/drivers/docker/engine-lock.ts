@@ -3,13 +3,13 @@
  * is never started: the engine grants a container name to only one creator, whereas it would create a network twice.
  */
 import { readlinkSync } from 'node:fs';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { bootId, processStartTime } from '../system/process-identity.ts';
 import {
   callDockerOrDefault,
   type DockerEngine,
-  dockerEngineFault,
+  dockerEngineError,
   dockerErrorMessage,
   dockerErrorStatus,
 } from './engine.ts';
@@ -47,7 +47,7 @@ export async function runOnceWithDockerLock<T>(engine: DockerEngine, log: Log, o
       }
       const made = await done();
       if (made !== undefined) return made;
-      throw new Fault(
+      throw new KontikiError(
         'RUNTIME_UNSUPPORTED',
         `the engine at ${engine.where} did the work of ${name}, and nothing came of it`,
         'later',
@@ -100,7 +100,7 @@ async function take(engine: DockerEngine, name: string, image: string): Promise<
     // Podman reports a name conflict with status 500.
     if (dockerErrorStatus(error) === 409 || /name .* is already in use/.test(dockerErrorMessage(error)))
       return undefined;
-    throw dockerEngineFault(engine, error, name);
+    throw dockerEngineError(engine, error, name);
   }
 }
 

@@ -1,11 +1,11 @@
 /**
- * The connection to a Docker engine: its clients, deadlines on calls, and the conversion of its errors to Faults.
+ * The connection to a Docker engine: its clients, deadlines on calls, and the conversion of its errors to KontikiErrors.
  * Codes: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION, RUNTIME_NOT_FOUND, and RUNTIME_REFUSED for any other error response,
  * with the engine's own message.
  */
 import { Agent, type ClientRequest } from 'node:http';
 import { inspect } from 'node:util';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createRequire } from 'node:module';
 import type Docker from 'dockerode';
 import type { DockerOptions } from 'dockerode';
@@ -52,7 +52,7 @@ class BriefAgent extends Agent {
   }
 }
 
-/** Creates the clients for a Docker engine. Faults: the same as `resolveDockerEngineAddress`. */
+/** Creates the clients for a Docker engine. @throws the same as `resolveDockerEngineAddress`. */
 export function connectDockerEngine(
   { where, socketPath, remote }: DockerEngineAddress = resolveDockerEngineAddress(),
 ): DockerEngine {
@@ -84,12 +84,13 @@ export function dockerErrorMessage(error: unknown): string {
         .trim();
 }
 
-export function dockerEngineFault(engine: DockerEngine, error: unknown, what: string): Fault {
-  if (error instanceof Fault) return error;
+export function dockerEngineError(engine: DockerEngine, error: unknown, what: string): KontikiError {
+  if (error instanceof KontikiError) return error;
   const status = dockerErrorStatus(error);
-  if (status === 404) return new Fault('RUNTIME_NOT_FOUND', `${what}: ${dockerErrorMessage(error)}`, 'never', error);
+  if (status === 404)
+    return new KontikiError('RUNTIME_NOT_FOUND', `${what}: ${dockerErrorMessage(error)}`, 'never', error);
   if (status !== undefined)
-    return new Fault(
+    return new KontikiError(
       'RUNTIME_REFUSED',
       `${what}: ${dockerErrorMessage(error)}`,
       status < 500 ? 'never' : 'later',
@@ -99,7 +100,7 @@ export function dockerEngineFault(engine: DockerEngine, error: unknown, what: st
   const remedies = (first: string, second: string): string =>
     engine.isRequired === true ? `${first}, or ${second}` : `${first}, ${second}, or use runtime: process`;
   if (code === 'EACCES' || code === 'EPERM') {
-    return new Fault(
+    return new KontikiError(
       'RUNTIME_PERMISSION',
       `this user may not use the Docker engine at ${engine.where}; ${remedies('join its group (usually: sudo usermod -aG docker $USER, then log in again)', 'run as root')}`,
       'never',
@@ -109,9 +110,9 @@ export function dockerEngineFault(engine: DockerEngine, error: unknown, what: st
   // The client ends a call that has timed out by closing its connection, so the two look alike.
   if (code === 'ECONNRESET') {
     const message = `the Docker engine at ${engine.where} has not finished a call (${what}: ${errorMessageOf(error)})`;
-    return new Fault('RUNTIME_UNAVAILABLE', `${message}; it is overloaded or restarting`, 'later', error);
+    return new KontikiError('RUNTIME_UNAVAILABLE', `${message}; it is overloaded or restarting`, 'later', error);
   }
-  return new Fault(
+  return new KontikiError(
     'RUNTIME_UNAVAILABLE',
     `no Docker engine answers at ${engine.where} (${what}: ${errorMessageOf(error)}); ${remedies('start it', 'set DOCKER_HOST to its address')}`,
     'later',
@@ -119,12 +120,12 @@ export function dockerEngineFault(engine: DockerEngine, error: unknown, what: st
   );
 }
 
-/** Awaits an engine call and converts its errors to Faults. */
+/** Awaits an engine call and converts its errors to KontikiErrors. */
 export async function callDockerEngine<T>(engine: DockerEngine, what: string, work: Promise<T>): Promise<T> {
   try {
     return await work;
   } catch (error) {
-    throw dockerEngineFault(engine, error, what);
+    throw dockerEngineError(engine, error, what);
   }
 }
 
@@ -141,7 +142,7 @@ export async function awaitDockerStream<T extends object>(
   let isLate = false;
   const late = (): Error => {
     isLate = true;
-    return new Fault('RUNTIME_UNAVAILABLE', `${what}: the engine said nothing for ${timeoutMs} ms`, 'later');
+    return new KontikiError('RUNTIME_UNAVAILABLE', `${what}: the engine said nothing for ${timeoutMs} ms`, 'later');
   };
   work.then(
     (stream) => {
@@ -163,7 +164,7 @@ export async function callDockerOrDefault<T, M>(
     return await work;
   } catch (error) {
     if (dockerErrorStatus(error) === 404) return missing;
-    throw dockerEngineFault(engine, error, what);
+    throw dockerEngineError(engine, error, what);
   }
 }
 
@@ -179,7 +180,7 @@ export async function withDeadline<T>(work: Promise<T>, timeoutMs: number, fail:
 
 export async function pingDockerEngine(engine: DockerEngine, timeoutMs: number): Promise<void> {
   const late = (): Error =>
-    new Fault(
+    new KontikiError(
       'RUNTIME_UNAVAILABLE',
       `the Docker engine at ${engine.where} does not answer within ${timeoutMs} ms; see its log, or use runtime: process`,
       'later',

@@ -1,5 +1,5 @@
 /** Follows the engine's event stream for starts and exits of this node's containers, and reconnects automatically. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RuntimeEvent } from '#src/base/ports/runtime.ts';
 import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';

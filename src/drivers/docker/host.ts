@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
 import type { BoundedCache } from '#src/base/bounded-cache.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
@@ -105,14 +105,18 @@ export async function listOwnContainers(
   const asked = callDockerEngine(engine, 'list', engine.calls.listContainers({ all: true, filters: { label } }));
   asked.catch(() => undefined); // The call may still fail after the deadline.
   const late = (): Error =>
-    new Fault('RUNTIME_UNAVAILABLE', `the engine did not list its containers within ${answerTimeoutMs} ms`, 'later');
+    new KontikiError(
+      'RUNTIME_UNAVAILABLE',
+      `the engine did not list its containers within ${answerTimeoutMs} ms`,
+      'later',
+    );
   const listed: unknown = await withDeadline(asked, answerTimeoutMs, late);
   if (!Array.isArray(listed)) throw nonsense(engine, 'a list of containers');
   return listed as ContainerInfo[];
 }
 
-const nonsense = ({ where }: DockerEngine, wanted: string): Fault =>
-  new Fault(
+const nonsense = ({ where }: DockerEngine, wanted: string): KontikiError =>
+  new KontikiError(
     'RUNTIME_UNAVAILABLE',
     `what answers at ${where} is no container engine: it was asked for ${wanted}`,
     'later',
@@ -142,7 +146,7 @@ export async function inspectListedContainer(
   const known = host.known.get(listed.Id);
   if (known && known.State.Status === listed.State) return known;
   const late = (): Error =>
-    new Fault('RUNTIME_UNAVAILABLE', `container ${listed.Id.slice(0, 12)} cannot be inspected`, 'later');
+    new KontikiError('RUNTIME_UNAVAILABLE', `container ${listed.Id.slice(0, 12)} cannot be inspected`, 'later');
   let work = host.inspecting.get(listed.Id);
   if (!work) {
     work = inspectDockerContainer(host, listed.Id).finally(() => host.inspecting.delete(listed.Id));
@@ -152,7 +156,7 @@ export async function inspectListedContainer(
   try {
     return await withDeadline(work, host.answerTimeoutMs, late);
   } catch (error) {
-    if (error instanceof Fault && error.code === 'RUNTIME_NOT_FOUND') return undefined;
+    if (error instanceof KontikiError && error.code === 'RUNTIME_NOT_FOUND') return undefined;
     throw error;
   }
 }

@@ -29,7 +29,7 @@ export function findImageStorage(info: EngineInfo, machine: { where: string; nam
   return info.DockerRootDir ? { directory: info.DockerRootDir } : undefined;
 }
 
-/** The directory of a containerd snapshotter; undefined if unknown. Faults: the same as for running `ctr`. */
+/** The directory of a containerd snapshotter; undefined if unknown. @throws the same as for running `ctr`. */
 export async function containerdSnapshotterDirectory(
   containerd: string,
   snapshotter: string,

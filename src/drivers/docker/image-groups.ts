@@ -8,7 +8,7 @@ import { posix } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { extract } from 'tar-stream';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
 import { imageNameInContainerEngine } from '../engines/demo-image.ts';
 import {
@@ -16,7 +16,7 @@ import {
   callDockerEngine,
   callDockerOrDefault,
   type DockerEngine,
-  dockerEngineFault,
+  dockerEngineError,
   withDeadline,
 } from './engine.ts';
 
@@ -32,8 +32,8 @@ interface AccountFiles {
 }
 
 /**
- * Returns the supplementary groups of a user in an image. Faults: RUNTIME_UNAVAILABLE, or any other fault if the
- * image's files cannot be read.
+ * Returns the supplementary groups of a user in an image.
+ * @throws RUNTIME_UNAVAILABLE, or any other fault if the image's files cannot be read.
  */
 export type ImageUserGroupLookup = (image: string, user: User) => Promise<number[]>;
 
@@ -99,14 +99,15 @@ function groupsOfUser({ passwd, group }: AccountFiles, { uid, name = '' }: User)
 async function readFile(engine: DockerEngine, container: string, path: string, linksLeft = LINKS_MAX): Promise<string> {
   try {
     const archive = await awaitDockerStream(engine, path, engine.streams.getContainer(container).getArchive({ path }));
-    const late = (): Error => new Fault('RUNTIME_UNAVAILABLE', `${path} was not sent within ${READ_MS} ms`, 'later');
+    const late = (): Error =>
+      new KontikiError('RUNTIME_UNAVAILABLE', `${path} was not sent within ${READ_MS} ms`, 'later');
     const { link, text } = await withDeadline(firstEntryOf(archive, path), READ_MS, late);
     if (link === undefined) return text;
-    if (linksLeft === 0) throw new Fault('RUNTIME_REFUSED', `${path} has more than ${LINKS_MAX} links`, 'never');
+    if (linksLeft === 0) throw new KontikiError('RUNTIME_REFUSED', `${path} has more than ${LINKS_MAX} links`, 'never');
     return await readFile(engine, container, posix.resolve(posix.dirname(path), link), linksLeft - 1);
   } catch (error) {
-    if (isFault(error, 'RUNTIME_NOT_FOUND')) return '';
-    throw dockerEngineFault(engine, error, path);
+    if (isKontikiError(error, 'RUNTIME_NOT_FOUND')) return '';
+    throw dockerEngineError(engine, error, path);
   }
 }
 
@@ -118,7 +119,7 @@ async function firstEntryOf(archive: NodeJS.ReadableStream, path: string): Promi
     const { type, size, linkname } = entry.header;
     if (type === 'symlink') return { text: '', link: linkname ?? '' };
     if (size > FILE_BYTES_MAX)
-      throw new Fault('RUNTIME_REFUSED', `${path} has more than ${FILE_BYTES_MAX} bytes`, 'never');
+      throw new KontikiError('RUNTIME_REFUSED', `${path} has more than ${FILE_BYTES_MAX} bytes`, 'never');
     return { text: Buffer.concat(await Array.fromAsync(entry as AsyncIterable<Buffer>)).toString() };
   }
   throw new Error('the archive is empty');

@@ -4,15 +4,15 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { keepOutputTail } from '#src/base/child-process.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { findProgram } from '../system/commands.ts';
 import { awaitDockerStream, callDockerEngine, type DockerEngine } from './engine.ts';
 
 const SAID_CHARACTERS_MAX = 1000;
 
 /**
- * Copies an image's files to `target`. `image` is the engine's name for an image that is present. Faults:
- * RUNTIME_VOLUME.
+ * Copies an image's files to `target`. `image` is the engine's name for an image that is present.
+ * @throws RUNTIME_VOLUME.
  */
 export async function copyImageFilesToHost(engine: DockerEngine, image: string, target: string): Promise<void> {
   if (existsSync(target)) return;
@@ -51,5 +51,6 @@ async function unpack(archive: NodeJS.ReadableStream, directory: string): Promis
   ended.catch(() => undefined); // The promise is awaited below.
   // If tar stops reading, it reports the reason when it exits.
   await pipeline(archive, child.stdin).catch(() => undefined);
-  if ((await ended) !== 0) throw new Fault('RUNTIME_VOLUME', `the image cannot be unpacked: ${errorOutput()}`, 'later');
+  if ((await ended) !== 0)
+    throw new KontikiError('RUNTIME_VOLUME', `the image cannot be unpacked: ${errorOutput()}`, 'later');
 }

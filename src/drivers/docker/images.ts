@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { fullImageName, imageRepositoryOf } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage, ImageVerification, InstalledImageRecords, Runtime } from '#src/base/ports/runtime.ts';
@@ -20,7 +20,7 @@ import {
   callDockerEngine,
   callDockerOrDefault,
   type DockerEngine,
-  dockerEngineFault,
+  dockerEngineError,
   dockerErrorMessage,
   dockerErrorStatus,
 } from './engine.ts';
@@ -166,7 +166,7 @@ async function loadArchive({ calls, streams }: DockerEngine, archive: AsyncItera
     const progress = await streams.loadImage(Readable.from(archive, { objectMode: false }));
     for await (const line of parseJsonLines(progress as unknown as AsyncIterable<Buffer>)) {
       const why = imagePullProgressError(line);
-      if (why !== undefined) throw new Fault('RUNTIME_IMAGE_LOAD', why, 'never');
+      if (why !== undefined) throw new KontikiError('RUNTIME_IMAGE_LOAD', why, 'never');
       const { stream = '' } = line as { stream?: string };
       // With the containerd image store this is an ordinary line, after "Loaded image" (moby#48293).
       if (stream.startsWith('Error unpacking image')) broken.set(names.at(-1) ?? '', stream.trim());
@@ -174,8 +174,13 @@ async function loadArchive({ calls, streams }: DockerEngine, archive: AsyncItera
       if (name !== undefined) names.push(name);
     }
   } catch (error) {
-    if (error instanceof Fault) throw error;
-    throw new Fault('RUNTIME_IMAGE_LOAD', `the engine does not take it: ${dockerErrorMessage(error)}`, 'never', error);
+    if (error instanceof KontikiError) throw error;
+    throw new KontikiError(
+      'RUNTIME_IMAGE_LOAD',
+      `the engine does not take it: ${dockerErrorMessage(error)}`,
+      'never',
+      error,
+    );
   }
   // The engine keeps such an image, and Pods would find it and fail. A failed removal must not hide the cause.
   for (const name of broken.keys())
@@ -183,9 +188,9 @@ async function loadArchive({ calls, streams }: DockerEngine, archive: AsyncItera
       .getImage(name)
       .remove()
       .catch(() => undefined);
-  if (broken.size > 0) throw new Fault('RUNTIME_IMAGE_LOAD', [...broken.values()].join('; '), 'never');
+  if (broken.size > 0) throw new KontikiError('RUNTIME_IMAGE_LOAD', [...broken.values()].join('; '), 'never');
   if (names.length === 0)
-    throw new Fault('RUNTIME_IMAGE_LOAD', 'no image was in it; `docker save` writes what is needed', 'never');
+    throw new KontikiError('RUNTIME_IMAGE_LOAD', 'no image was in it; `docker save` writes what is needed', 'never');
   return names;
 }
 
@@ -216,7 +221,7 @@ async function removeUnused(
       if (dockerErrorStatus(error) === 404) continue;
       // The image could not be removed, so it moves to the end of the removal queue.
       pulled.add(image);
-      if (dockerErrorStatus(error) !== 409) throw dockerEngineFault(engine, error, `remove image ${image}`);
+      if (dockerErrorStatus(error) !== 409) throw dockerEngineError(engine, error, `remove image ${image}`);
     }
   }
   return undefined;

@@ -4,7 +4,7 @@ import {
   callDockerEngine,
   callDockerOrDefault,
   type DockerEngine,
-  dockerEngineFault,
+  dockerEngineError,
   dockerErrorStatus,
 } from './engine.ts';
 import { runOnceWithDockerLock } from './engine-lock.ts';
@@ -52,7 +52,7 @@ export function createDockerNetworks(options: {
         await engine.calls.getNetwork(name).remove();
       } catch (error) {
         // The network is already removed, or a new Pod has joined it in the meantime.
-        if (dockerErrorStatus(error) === undefined) throw dockerEngineFault(engine, error, `network ${name}`);
+        if (dockerErrorStatus(error) === undefined) throw dockerEngineError(engine, error, `network ${name}`);
       }
     },
   };

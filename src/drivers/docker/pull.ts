@@ -1,8 +1,8 @@
 /** Pulls one image with one set of credentials, and reads the engine's progress stream. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { parseImageReference } from '#src/base/image-reference.ts';
 import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
-import { type DockerEngine, dockerEngineFault, dockerErrorMessage, dockerErrorStatus, withDeadline } from './engine.ts';
+import { type DockerEngine, dockerEngineError, dockerErrorMessage, dockerErrorStatus, withDeadline } from './engine.ts';
 import { parseJsonLines } from './streams.ts';
 
 /** A pull fails if the registry sends nothing for this long. */
@@ -22,16 +22,16 @@ export function imagePullProgressError(line: unknown): string | undefined {
   return error || errorDetail ? 'the engine failed without saying why' : undefined;
 }
 
-/** Reads a progress stream to its end. Faults: RUNTIME_IMAGE_PULL. */
+/** Reads a progress stream to its end. @throws RUNTIME_IMAGE_PULL. */
 export async function drainProgressStream(stream: NodeJS.ReadableStream, image: string): Promise<void> {
   const lines = parseJsonLines(stream as unknown as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
   const late = (): Error =>
-    new Fault('RUNTIME_IMAGE_PULL', `image ${image}: no data was received for ${PULL_IDLE_MS} ms`, 'later');
+    new KontikiError('RUNTIME_IMAGE_PULL', `image ${image}: no data was received for ${PULL_IDLE_MS} ms`, 'later');
   for (;;) {
     const next = await withDeadline(lines.next(), PULL_IDLE_MS, late);
     if (next.done) return;
     const why = imagePullProgressError(next.value);
-    if (why !== undefined) throw new Fault('RUNTIME_IMAGE_PULL', why, 'later');
+    if (why !== undefined) throw new KontikiError('RUNTIME_IMAGE_PULL', why, 'later');
   }
 }
 
@@ -47,7 +47,7 @@ export function buildRegistryAuth(
   return { serveraddress: registry === 'docker.io' ? DOCKER_HUB : registry, username, password };
 }
 
-/** Pulls an image. Faults: RUNTIME_IMAGE_PULL, RUNTIME_UNAVAILABLE. */
+/** Pulls an image. @throws RUNTIME_IMAGE_PULL, RUNTIME_UNAVAILABLE. */
 export async function pullImage(
   engine: DockerEngine,
   image: string,
@@ -56,13 +56,17 @@ export async function pullImage(
   // For a name without a tag the engine would pull all tags.
   const named = /[@:][^/]*$/.test(image) ? image : `${image}:latest`;
   const late = (): Error =>
-    new Fault('RUNTIME_IMAGE_PULL', `the registry of ${image} does not answer within ${PULL_IDLE_MS} ms`, 'later');
+    new KontikiError(
+      'RUNTIME_IMAGE_PULL',
+      `the registry of ${image} does not answer within ${PULL_IDLE_MS} ms`,
+      'later',
+    );
   try {
     const begun = engine.streams.pull(named, login ? { authconfig: buildRegistryAuth(image, login) } : {});
     await drainProgressStream(await withDeadline(begun, PULL_IDLE_MS, late), image);
   } catch (error) {
-    if (error instanceof Fault) throw error;
-    if (dockerErrorStatus(error) === undefined) throw dockerEngineFault(engine, error, `pull ${image}`);
-    throw new Fault('RUNTIME_IMAGE_PULL', dockerErrorMessage(error), 'later', error);
+    if (error instanceof KontikiError) throw error;
+    if (dockerErrorStatus(error) === undefined) throw dockerEngineError(engine, error, `pull ${image}`);
+    throw new KontikiError('RUNTIME_IMAGE_PULL', dockerErrorMessage(error), 'later', error);
   }
 }

@@ -30,7 +30,8 @@ function isFrom(version: string, [major, minor]: readonly [number, number]): boo
 
 /**
  * Rejects recursive read-only mounts if the engine or kernel is too old, because the engine would silently ignore the
- * option. Faults: RUNTIME_UNSUPPORTED.
+ * option.
+ * @throws RUNTIME_UNSUPPORTED.
  */
 export async function checkRecursiveReadOnly(engine: DockerEngine, mounts: readonly ContainerMount[]): Promise<void> {
   if (!mounts.some(({ recursiveReadOnly }) => recursiveReadOnly === 'Enabled')) return;

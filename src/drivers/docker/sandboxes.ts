@@ -6,8 +6,8 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import type { ContainerInfo } from 'dockerode';
 import type { DnsSpec, HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
-import { Fault } from '#src/base/fault.ts';
-import { isContainerProcess, remoteContainerEngineFault } from '../engines/container-processes.ts';
+import { KontikiError } from '#src/base/errors.ts';
+import { isContainerProcess, remoteContainerEngineError } from '../engines/container-processes.ts';
 import { createPodCgroup, removePodCgroup } from '../engines/pod-cgroup.ts';
 import { buildHostsFile, buildResolvConf, hostResolvConfForPod } from '../engines/pod-files.ts';
 import { RUNTIME_DRIVER_LABELS, seLinuxOptions } from '../engines/security.ts';
@@ -106,10 +106,10 @@ async function runPauseContainer(
   try {
     await callDockerEngine(engine, 'start sandbox', made.start());
     const state = sandboxStateFromDocker(await inspectDockerContainer(host, made.id));
-    if (state.state !== 'ready') throw new Fault('RUNTIME_START_FAILED', 'the sandbox ended at once', 'later');
+    if (state.state !== 'ready') throw new KontikiError('RUNTIME_START_FAILED', 'the sandbox ended at once', 'later');
     const pid = Number(/\d+/.exec(state.netnsPath ?? '')?.[0]);
     if (state.netnsPath !== undefined && !isContainerProcess(pid, made.id)) {
-      throw remoteContainerEngineFault(engine, `process ${pid} here is another one, or none`);
+      throw remoteContainerEngineError(engine, `process ${pid} here is another one, or none`);
     }
     writeFiles(host, spec, state.ip);
     return await withHostPorts(host, state, spec);
@@ -144,7 +144,7 @@ export async function stopSandbox(host: DockerDriverState, id: string): Promise<
   const members = await membersOf(host, id, false);
   for (const target of [...members.map((member) => member.Id), ...(isSandboxlessPodId(id) ? [] : [id])]) {
     await signalContainer(host, target, 'SIGKILL').catch((error: unknown) => {
-      if (!(error instanceof Fault && error.code === 'RUNTIME_NOT_FOUND')) throw error;
+      if (!(error instanceof KontikiError && error.code === 'RUNTIME_NOT_FOUND')) throw error;
     });
   }
   const sandboxless = await host.sandboxlessPods.find(id);

@@ -5,15 +5,15 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerCreateOptions } from 'dockerode';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { ContainerSpec, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import {
   isContainerProcess,
   killContainerProcess,
-  remoteContainerEngineFault,
+  remoteContainerEngineError,
 } from '../engines/container-processes.ts';
 import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
-import { callDockerEngine, dockerEngineFault, withDeadline } from './engine.ts';
+import { callDockerEngine, dockerEngineError, withDeadline } from './engine.ts';
 import {
   type DockerDriverState,
   inspectContainerCached,
@@ -115,13 +115,13 @@ async function make(
     return await callDockerEngine(engine, 'create container', engine.calls.createContainer(wanted));
   } catch (error) {
     const isAbsent = gatePath !== undefined && errorMessageOf(error).endsWith(`does not exist: ${gatePath}`);
-    throw isAbsent ? remoteContainerEngineFault(engine, `${gatePath} is not there`) : error;
+    throw isAbsent ? remoteContainerEngineError(engine, `${gatePath} is not there`) : error;
   }
 }
 
 /**
  * Connects the network of a started container and releases its start gate. Its program is running when this resolves.
- * Faults: RUNTIME_START_FAILED.
+ * @throws RUNTIME_START_FAILED.
  */
 export async function connectAndUngateContainer(
   host: DockerDriverState,
@@ -137,7 +137,7 @@ export async function connectAndUngateContainer(
     // The container may have exited between the two inspections.
     if (!(await inspectDockerContainer(host, id)).State.Running) return;
     await killSandboxlessContainer(host, id, pid);
-    throw remoteContainerEngineFault(host.engine, `process ${pid} here is another one, or none`);
+    throw remoteContainerEngineError(host.engine, `process ${pid} here is another one, or none`);
   }
   pod.members.set(id, { id, pid, isFirst });
   const giveUp = async (): Promise<void> => {
@@ -153,7 +153,7 @@ export async function connectAndUngateContainer(
     await connect(`/proc/${pid}/ns/net`);
   } catch (error) {
     await giveUp();
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_START_FAILED',
       `its network cannot be connected: ${errorMessageOf(error)}`,
       'later',
@@ -165,7 +165,7 @@ export async function connectAndUngateContainer(
   // The failure is recorded before the container's exit can be observed.
   writeFileSync(startFailureFilePath(host.files, pod.id, id), wrong);
   await giveUp();
-  throw new Fault('RUNTIME_START_FAILED', wrong, 'never');
+  throw new KontikiError('RUNTIME_START_FAILED', wrong, 'never');
 }
 
 /**
@@ -198,9 +198,10 @@ export async function killSandboxlessContainer(host: DockerDriverState, id: stri
   ended.catch(() => undefined); // The call may still fail after the deadline.
   const isKilled = killed(pid, id);
   if (!isKilled) await container.kill({ signal: 'SIGKILL' }).catch(() => undefined); // The container has already exited.
-  const late = (): Error => new Fault('RUNTIME_UNAVAILABLE', `container ${id.slice(0, 12)} does not end`, 'later');
+  const late = (): Error =>
+    new KontikiError('RUNTIME_UNAVAILABLE', `container ${id.slice(0, 12)} does not end`, 'later');
   await withDeadline(ended, END_MS, late).catch((error: unknown) => {
-    if (!isKilled) throw dockerEngineFault(host.engine, error, `end of container ${id.slice(0, 12)}`);
+    if (!isKilled) throw dockerEngineError(host.engine, error, `end of container ${id.slice(0, 12)}`);
   });
   host.known.delete(id);
 }

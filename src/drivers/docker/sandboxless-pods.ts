@@ -9,7 +9,7 @@ import { closeSync, existsSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Log } from '#src/base/ports/log.ts';
 import type { SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { isContainerProcess } from '../engines/container-processes.ts';
 import { readJsonFile, writeJsonFileAtomic } from '../system/json-files.ts';
 import { bootId, processStartTime } from '../system/process-identity.ts';
@@ -252,13 +252,18 @@ function letGo(pod: SandboxlessPod): void {
 
 /**
  * Returns the container whose network a new container must join (`mate`). If there is none, the new container creates
- * the network, and any further container waits until `settled` is called. Faults: RUNTIME_UNAVAILABLE.
+ * the network, and any further container waits until `settled` is called.
+ * @throws RUNTIME_UNAVAILABLE.
  */
 export async function joinOrClaimPodNetwork(
   pod: SandboxlessPod,
 ): Promise<{ mate?: SandboxlessPodContainer; settled: () => void }> {
   const late = (): Error =>
-    new Fault('RUNTIME_UNAVAILABLE', `another container of pod ${pod.spec.podName} is still being started`, 'later');
+    new KontikiError(
+      'RUNTIME_UNAVAILABLE',
+      `another container of pod ${pod.spec.podName} is still being started`,
+      'later',
+    );
   while (pod.coming) await withDeadline(pod.coming, START_MS, late);
   const mate = findRunningContainer(pod);
   if (mate) return { mate, settled: () => undefined };
@@ -267,7 +272,7 @@ export async function joinOrClaimPodNetwork(
   const unknown = unknownIn(pod);
   if (unknown) {
     const what = `container ${unknown.id.slice(0, 12)} of pod ${pod.spec.podName} cannot be inspected yet`;
-    throw new Fault('RUNTIME_UNAVAILABLE', what, 'later');
+    throw new KontikiError('RUNTIME_UNAVAILABLE', what, 'later');
   }
   const { promise, resolve } = Promise.withResolvers<void>();
   pod.coming = promise;

@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs';
 import type { Duplex } from 'node:stream';
 import type { Exec } from 'dockerode';
 import type { ContainerLogOptions, ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isContainerProcess, killContainerProcess } from '../engines/container-processes.ts';
 import { writeWithBackpressure } from '../system/pipes.ts';
-import { callDockerEngine, dockerEngineFault, awaitDockerStream, type DockerEngine } from './engine.ts';
+import { callDockerEngine, dockerEngineError, awaitDockerStream, type DockerEngine } from './engine.ts';
 import { dockerOutputStream } from './streams.ts';
 
 const TAIL_LINES_MAX = 1_000_000;
@@ -174,7 +174,7 @@ export async function startDockerExec(
       if (cancelled) return { exitCode: KILLED };
       await pause(EXIT_POLL_MS);
     }
-    throw new Fault('RUNTIME_UNAVAILABLE', `${what}: the engine reports no exit code`, 'later');
+    throw new KontikiError('RUNTIME_UNAVAILABLE', `${what}: the engine reports no exit code`, 'later');
   }
   const exited = exitCode();
   exited.catch(() => undefined); // The caller receives the error when it awaits `exited`.
@@ -247,7 +247,7 @@ export async function attachToDockerContainer(
   const waiting = new AbortController();
   const exited = container.wait({ abortSignal: waiting.signal }).then(
     ({ StatusCode }: { StatusCode: number }) => ({ exitCode: StatusCode }),
-    (error: unknown) => Promise.reject(dockerEngineFault(engine, error, `attach to ${id.slice(0, 12)}`)),
+    (error: unknown) => Promise.reject(dockerEngineError(engine, error, `attach to ${id.slice(0, 12)}`)),
   );
   exited.catch(() => undefined); // The error is reported to whoever awaits `exited`.
   const output = untilSilence(

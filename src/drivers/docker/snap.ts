@@ -1,5 +1,5 @@
 /** Explains why Docker from Ubuntu's snap package does not find a node's files. */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { callDockerEngine, type DockerEngine } from './engine.ts';
 
 /** Adds the cause and the fix to a refused bind mount, if the engine is the snap. Other errors are returned as they are. */
@@ -12,5 +12,5 @@ export async function explainSnapFailure(engine: DockerEngine, error: unknown): 
   const advice =
     "Docker is installed as a snap, which sees only a few of the machine's folders; " +
     "replace it: 'snap remove docker' (this deletes its containers and images), then 'apt install docker.io'";
-  return new Fault('RUNTIME_REFUSED', `${message}. ${advice}`, 'later', error);
+  return new KontikiError('RUNTIME_REFUSED', `${message}. ${advice}`, 'later', error);
 }

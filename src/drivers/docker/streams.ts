@@ -1,7 +1,7 @@
 /** The engine's byte streams: multiplexed output (8-byte headers), raw output, and lines of JSON. */
 import type { Duplex } from 'node:stream';
 import type { OutputStream } from '#src/base/ports/runtime.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createOutputFrameParser, type FrameHandler, type OutputHandler } from '../engines/output-frames.ts';
 import { withoutReplayedRecords } from './replayed-logs.ts';
 
@@ -56,7 +56,7 @@ export function dockerOutputStream(
         }
       } catch (error) {
         if (cancelled) return;
-        throw new Fault('RUNTIME_UNAVAILABLE', 'the engine cut a stream off', 'later', error);
+        throw new KontikiError('RUNTIME_UNAVAILABLE', 'the engine cut a stream off', 'later', error);
       }
     },
     cancel,
@@ -89,7 +89,7 @@ export async function* parseJsonLines(source: AsyncIterable<Buffer>): AsyncGener
   for await (const chunk of source) {
     rest += decoder.decode(chunk, { stream: true });
     if (rest.length > JSON_LINE_BYTES_MAX)
-      throw new Fault(
+      throw new KontikiError(
         'RUNTIME_UNAVAILABLE',
         `the engine sent a line of more than ${JSON_LINE_BYTES_MAX} bytes`,
         'later',

@@ -4,7 +4,7 @@
  */
 import { lchownSync, lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { callDockerEngine, type DockerEngine } from './engine.ts';
 
 /** The host user that root in containers is mapped to. */
@@ -25,10 +25,10 @@ export async function readRemappedRootUser(engine: DockerEngine): Promise<Remapp
   return uid === undefined ? undefined : { uid: Number(uid), gid: Number(gid) };
 }
 
-/** Returns the remapped root. Faults: RUNTIME_UNSUPPORTED if the engine has none. */
+/** Returns the remapped root. @throws RUNTIME_UNSUPPORTED if the engine has none. */
 export function requireRemappedRootUser(root: RemappedRootUser | undefined): RemappedRootUser {
   if (root) return root;
-  throw new Fault(
+  throw new KontikiError(
     'RUNTIME_UNSUPPORTED',
     'spec.hostUsers: the engine of this node makes no user namespaces; start dockerd with userns-remap, or leave the field out',
     'later',

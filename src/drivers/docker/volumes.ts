@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { VolumeName, Volumes } from '#src/base/ports/volumes.ts';
 import { imageNameInContainerEngine } from '../engines/demo-image.ts';
 import { commonVolumeMethods } from '../volumes/common-calls.ts';
@@ -36,7 +36,7 @@ export function createDockerVolumes(host: DockerDriverState): Volumes {
     try {
       applyFsGroupSync(files.at({ podUid, name }), fsGroup, access);
     } catch (error) {
-      if (!isFault(error, 'RUNTIME_PERMISSION')) throw error;
+      if (!isKontikiError(error, 'RUNTIME_PERMISSION')) throw error;
       await rootHelper.giveToGroup(`${podUid}/${name}`, fsGroup, access);
     }
   }

@@ -8,7 +8,7 @@ import { Agent, ClientRequest, request as requestPlainly } from 'node:http';
 import { Agent as SecureAgent, request as requestSecurely, type RequestOptions } from 'node:https';
 import { connect, isIP, type LookupFunction, type Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import {
   isLocalAddress,
   tlsServerNameOptions,
@@ -204,7 +204,7 @@ async function throughProxy(
     const proxy = `the proxy ${via.url.host} (${variable})`;
     const why = signal.aborted ? 'it did not answer in time' : errorMessageOf(error);
     const message = `no connection through ${proxy}: ${why}; to connect directly, add ${to.host} to NO_PROXY`;
-    throw new Fault('HTTP_UNREACHABLE', message, 'later', error);
+    throw new KontikiError('HTTP_UNREACHABLE', message, 'later', error);
   }
 }
 

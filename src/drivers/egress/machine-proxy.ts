@@ -1,7 +1,7 @@
 /** Decides which connections go through the proxy that is set in the machine's environment variables. */
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isLocalAddress } from '../trust.ts';
 import type { EgressDestination } from './tunnel.ts';
 
@@ -22,7 +22,8 @@ const SCHEMES = ['http:', 'https:', 'socks5:'];
 
 /**
  * The proxy for a destination; undefined if it is reached directly. Only plain HTTP uses `HTTP_PROXY`; everything else
- * is tunnelled through `HTTPS_PROXY`. Faults: HTTP_PROXY_INVALID.
+ * is tunnelled through `HTTPS_PROXY`.
+ * @throws HTTP_PROXY_INVALID.
  */
 export function hostHttpProxyFor(
   to: EgressDestination & { isPlainHttp: boolean },
@@ -47,7 +48,7 @@ export function environmentProxyFor(
   if (url !== null && SCHEMES.includes(url.protocol) && url.hostname !== '') return { url, variable };
   const shown = text.replace(/^(\w+:\/\/)?.*@/, '$1…@');
   const want = 'a URL such as http://proxy.example:3128, with http, https or socks5';
-  throw new Fault('HTTP_PROXY_INVALID', `${variable} is '${shown}', and must be ${want}`, 'never');
+  throw new KontikiError('HTTP_PROXY_INVALID', `${variable} is '${shown}', and must be ${want}`, 'never');
 }
 
 /** The proxy variable that is set. As in curl, the lower-case name takes precedence. */

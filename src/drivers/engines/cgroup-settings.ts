@@ -1,7 +1,7 @@
 /** Writes to the cgroup of a running container what its engine has no field or call for. */
 import { closeSync, constants, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { CGROUP_ROOT, cgroupsOfContainer, writableCgroupRoot } from './cgroup.ts';

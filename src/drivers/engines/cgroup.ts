@@ -3,7 +3,7 @@
  * engine's statistics, which also omit containers that use another container's network.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { BlockDeviceIoCounters, ContainerResources, ContainerUsage } from '#src/base/ports/runtime.ts';
 import { CONTAINER_ENGINE_FS_ROOT, nodeContainerName } from '../system/node-container.ts';
 
@@ -68,7 +68,7 @@ export function rejectMemoryLimitBelowUsage(
 ): void {
   if (used === undefined || used.memoryBytes <= memoryBytes) return;
   const message = `the memory limit cannot become ${memoryBytes} bytes while the container uses ${used.memoryBytes}`;
-  throw new Fault('RUNTIME_REFUSED', message, 'later');
+  throw new KontikiError('RUNTIME_REFUSED', message, 'later');
 }
 
 /**

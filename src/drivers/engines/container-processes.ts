@@ -4,7 +4,7 @@
  * which would receive our signals or whose network we would enter.
  */
 import { readFileSync } from 'node:fs';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { processStartTime, signalUnlessGone } from '../system/process-identity.ts';
 
 function read(path: string): string {
@@ -36,11 +36,11 @@ export function isContainerProcess(pid: number, containerId: string): boolean {
 }
 
 /**
- * The Fault for an engine whose processes run on another machine or in another PID namespace. `proof` describes how
+ * The KontikiError for an engine whose processes run on another machine or in another PID namespace. `proof` describes how
  * that was detected.
  */
-export const remoteContainerEngineFault = ({ where }: { where: string }, proof: string): Fault =>
-  new Fault(
+export const remoteContainerEngineError = ({ where }: { where: string }, proof: string): KontikiError =>
+  new KontikiError(
     'RUNTIME_UNSUPPORTED',
     `the engine at ${where} runs its processes elsewhere (${proof}); run Kontiki where the engine runs, or without root`,
     'never',

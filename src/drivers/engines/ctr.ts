@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { keepOutputTail } from '#src/base/child-process.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { findProgram } from '../system/commands.ts';
 
 const SAID_CHARACTERS_MAX = 4000;
@@ -16,7 +16,7 @@ const OUTPUT_CHARACTERS_MAX = 32 * 1024 * 1024;
 function start(socketPath: string, args: string[]): { child: ReturnType<typeof spawn>; ended: Promise<string> } {
   const ctr = findProgram('ctr');
   if (ctr === undefined)
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_UNSUPPORTED',
       "containerd's program ctr is in neither /usr/bin nor /usr/local/bin: images cannot be loaded or copied; install it there",
       'never',
@@ -28,14 +28,14 @@ function start(socketPath: string, args: string[]): { child: ReturnType<typeof s
     child.once('close', (code) => {
       const why = errorOutput().split('\n').at(-1) ?? '';
       if (code === 0) resolve(why);
-      else reject(new Fault('RUNTIME_IMAGE_LOAD', why.replace(/^ctr: /, ''), 'never'));
+      else reject(new KontikiError('RUNTIME_IMAGE_LOAD', why.replace(/^ctr: /, ''), 'never'));
     });
   });
   ended.catch(() => undefined); // The caller receives the error when it awaits `ended`.
   return { child, ended };
 }
 
-/** Runs `ctr` and returns its output. Faults: RUNTIME_IMAGE_LOAD, with the last line of its stderr. */
+/** Runs `ctr` and returns its output. @throws RUNTIME_IMAGE_LOAD, with the last line of its stderr. */
 export async function runCtr(socketPath: string, args: string[]): Promise<string> {
   const { child, ended } = start(socketPath, args);
   child.stdin?.end();
@@ -74,7 +74,7 @@ export async function importImages(socketPath: string, archive: AsyncIterable<Ui
   await ended;
   const names = [...output.matchAll(/^unpacking (\S+)/gm)].flatMap(([, name]) => name ?? []);
   if (names.length === 0)
-    throw new Fault('RUNTIME_IMAGE_LOAD', 'no image was in it; `docker save` writes what is needed', 'never');
+    throw new KontikiError('RUNTIME_IMAGE_LOAD', 'no image was in it; `docker save` writes what is needed', 'never');
   return names;
 }
 

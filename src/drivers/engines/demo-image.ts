@@ -7,7 +7,7 @@ import { hash } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { findProgram } from '../system/commands.ts';
 import { DEMO_IMAGE, isDemoImage } from '#src/base/demo-image.ts';
 import { WGET_SCRIPT, wgetTarEntries } from './demo-wget.ts';
@@ -109,10 +109,10 @@ export function shellTarEntries(): { entries: TarEntry[]; libraries: string[] } 
   };
 }
 
-/** The files of the demo image. Faults: RUNTIME_IMAGE_PULL if this host cannot provide a Linux image. */
+/** The files of the demo image. @throws RUNTIME_IMAGE_PULL if this host cannot provide a Linux image. */
 export function demoImageTarEntries(): TarEntry[] {
   if (process.platform !== 'linux') {
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_IMAGE_PULL',
       `kontiki/demo is made from the node program of a Linux host, and this is ${process.platform}; use an image of a registry`,
       'never',
@@ -148,7 +148,7 @@ export function demoImageTarEntries(): TarEntry[] {
       ...files,
     ]);
   } catch (error) {
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_IMAGE_PULL',
       `kontiki/demo cannot be made from this host: ${errorMessageOf(error)}`,
       'later',

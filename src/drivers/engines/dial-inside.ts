@@ -6,7 +6,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { statSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { DialedConnection } from '#src/base/ports/runtime.ts';
 import { findProgram } from '../system/commands.ts';
 import { connectionFromSocket, DIAL_TIMEOUT_MS } from './socket-connection.ts';
@@ -82,7 +82,7 @@ class Helper {
         this.#waiting.delete(id);
         if (this.#waiting.size === 0) this.#idle = setTimeout(() => this.end(), HELPER_IDLE_MS).unref();
         if (typeof outcome === 'string')
-          reject(new Fault('RUNTIME_DIAL', `dial tcp port ${port} in the Pod: ${outcome}`, 'later'));
+          reject(new KontikiError('RUNTIME_DIAL', `dial tcp port ${port} in the Pod: ${outcome}`, 'later'));
         else {
           // A socket passed between processes loses `allowHalfOpen`, without which closing one direction would close
           // both.
@@ -135,14 +135,20 @@ function helperOf(netnsPath: string): Helper {
 /**
  * Connects to a port inside a network namespace; needs root. It tries the namespace's loopback first, as port-forward
  * does, and then the Pod's own address. That address is never dialled from outside, where it may belong to another
- * machine. Faults: RUNTIME_DIAL.
+ * machine.
+ * @throws RUNTIME_DIAL.
  */
 export async function dialInsideNetns(netnsPath: string, hosts: string[], port: number): Promise<DialedConnection> {
   let helper: Helper;
   try {
     helper = helperOf(netnsPath);
   } catch (error) {
-    throw new Fault('RUNTIME_DIAL', `the Pod's network cannot be entered: ${errorMessageOf(error)}`, 'later', error);
+    throw new KontikiError(
+      'RUNTIME_DIAL',
+      `the Pod's network cannot be entered: ${errorMessageOf(error)}`,
+      'later',
+      error,
+    );
   }
   return await helper.connect(port, hosts);
 }

@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { DialedConnection, Runtime } from '#src/base/ports/runtime.ts';
 import { writeWithBackpressure } from '../system/pipes.ts';
 import { dialInsideNetns } from './dial-inside.ts';
@@ -19,13 +19,13 @@ function dialFailure(error: NodeJS.ErrnoException): string {
   return known[error.code ?? ''] ?? error.message;
 }
 
-/** Opens a TCP connection. Faults: RUNTIME_DIAL. */
+/** Opens a TCP connection. @throws RUNTIME_DIAL. */
 export function dialTcp(host: string, port: number): ReturnType<Runtime['dial']> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port, timeout: DIAL_TIMEOUT_MS, allowHalfOpen: true });
     socket.once('timeout', () => socket.destroy(new Error('i/o timeout')));
     socket.once('error', (error) =>
-      reject(new Fault('RUNTIME_DIAL', `dial tcp ${host}:${port}: ${dialFailure(error)}`, 'later', error)),
+      reject(new KontikiError('RUNTIME_DIAL', `dial tcp ${host}:${port}: ${dialFailure(error)}`, 'later', error)),
     );
     socket.once('connect', () => {
       socket.setTimeout(0);
@@ -48,7 +48,7 @@ export function dialSandbox(
   return dialInsideNetns(netnsPath, ['127.0.0.1', ...(ip === undefined ? [] : [ip])], port);
 }
 
-/** Starts a TLS session over a connection, without verifying the certificate. Faults: RUNTIME_DIAL. */
+/** Starts a TLS session over a connection, without verifying the certificate. @throws RUNTIME_DIAL. */
 export function wrapConnectionInTls(connection: DialedConnection): Promise<DialedConnection> {
   let readMore: (() => void) | undefined;
   const carrier = new Duplex({
@@ -76,7 +76,7 @@ export function wrapConnectionInTls(connection: DialedConnection): Promise<Diale
   return new Promise((resolve, reject) => {
     const fail = (why: string): void => {
       cancel();
-      reject(new Fault('RUNTIME_DIAL', `tls: ${why}`, 'later'));
+      reject(new KontikiError('RUNTIME_DIAL', `tls: ${why}`, 'later'));
     };
     const timer = setTimeout(() => fail('handshake timeout'), DIAL_TIMEOUT_MS);
     socket.once('close', () => clearTimeout(timer));

@@ -6,7 +6,7 @@
  * which ends a container, and `su` stops itself. So a child is stopped only while its parent is: parents stop first, and
  * resume last.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { type ForeignFunction, loadFfi } from '../system/ffi.ts';
 import { signalUnlessGone } from '../system/process-identity.ts';
 import { listThreads, readProcessStat } from './proc-files.ts';
@@ -19,14 +19,15 @@ const TGKILL = process.arch === 'x64' ? 234n : 131n;
 
 /**
  * Stops the processes that `list` returns, parents first, and adds each to `stopped`. It blocks for up to `waitMsMax` in
- * all while parents wait for a processor. Faults: POD_FAULT_REFUSED.
+ * all while parents wait for a processor.
+ * @throws POD_FAULT_REFUSED.
  */
 export function stopProcesses(list: () => number[], stopped: Set<number>, waitMsMax = 0): void {
   let waitMs = waitMsMax;
   for (let listing = 1; ; listing += 1) {
     const found = list().filter((pid) => !stopped.has(pid));
     if (found.length === 0) return;
-    if (listing > LISTINGS_MAX) throw new Fault('POD_FAULT_REFUSED', 'new processes keep appearing', 'never');
+    if (listing > LISTINGS_MAX) throw new KontikiError('POD_FAULT_REFUSED', 'new processes keep appearing', 'never');
     for (const pid of found) {
       const parent = waitMs > 0 ? readProcessStat(pid)?.parent : undefined;
       if (parent !== undefined && stopped.has(parent)) waitMs -= waitWhileRunnable(parent, waitMs);

@@ -10,7 +10,7 @@ import { pipeline as connect, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { extract, pack, type Pack } from 'tar-stream';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { ArchivedImage, ArchivedImageChooser } from '#src/base/ports/runtime.ts';
 
 const GIB = 2 ** 30;
@@ -38,8 +38,8 @@ interface Found extends ArchivedImage {
 }
 
 /**
- * Rewrites `archive` to contain only the images and names that `choose` returns, and streams it to `load`. Faults:
- * RUNTIME_IMAGE_LOAD, and any thrown by `archive`, `choose` and `load`.
+ * Rewrites `archive` to contain only the images and names that `choose` returns, and streams it to `load`.
+ * @throws RUNTIME_IMAGE_LOAD, and any thrown by `archive`, `choose` and `load`.
  */
 export async function loadSelectedImages<T>(
   archive: AsyncIterable<Uint8Array>,
@@ -82,8 +82,8 @@ export async function loadSelectedImages<T>(
   }
 }
 
-const unreadable = (why: string, cause?: unknown): Fault =>
-  new Fault('RUNTIME_IMAGE_LOAD', `the archive cannot be loaded: ${why}`, 'never', cause);
+const unreadable = (why: string, cause?: unknown): KontikiError =>
+  new KontikiError('RUNTIME_IMAGE_LOAD', `the archive cannot be loaded: ${why}`, 'never', cause);
 
 /** Copies the archive's files to `output`. Returns a function that finds a file by its original path. */
 async function passFiles(
@@ -127,7 +127,7 @@ async function passFiles(
       files.set(path, isKept ? { name, document: Buffer.concat(kept) } : { name });
     }
   } catch (error) {
-    if (isFault(error)) throw error;
+    if (isKontikiError(error)) throw error;
     const fix = 'it must be a complete tar file as `docker save` writes it, plain or compressed with gzip or zstd';
     throw unreadable(`${errorMessageOf(error).replace(/\. Maybe .*/, '')}; ${fix}`, error);
   } finally {
@@ -249,7 +249,7 @@ function imagesIn(fileAt: (path: string) => Passed | undefined): Found[] {
     if (images.size === 0) throw unreadable('it has no image');
     return [...images.values()];
   } catch (error) {
-    throw isFault(error) ? error : unreadable(`its manifest is malformed: ${errorMessageOf(error)}`, error);
+    throw isKontikiError(error) ? error : unreadable(`its manifest is malformed: ${errorMessageOf(error)}`, error);
   }
 }
 

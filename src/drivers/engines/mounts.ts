@@ -1,5 +1,5 @@
 /** The mounts of containers, and the files that the node mounts in addition to a Pod's volumes. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 
 /** A bind mount. `isOwn` is true if its source is in the node's data directory. */
@@ -32,12 +32,12 @@ export function nodeProvidedFileMounts(
 
 /**
  * Rejects recursive read-only mounts if the engine does not support them.
- * Faults: RUNTIME_UNSUPPORTED, with Kubernetes' message.
+ * @throws RUNTIME_UNSUPPORTED, with Kubernetes' message.
  */
 export function rejectRecursiveReadOnly(mounts: readonly ContainerMount[], isSupported: boolean): void {
   const asking = mounts.find(({ recursiveReadOnly }) => recursiveReadOnly === 'Enabled');
   if (asking === undefined || isSupported) return;
-  throw new Fault(
+  throw new KontikiError(
     'RUNTIME_UNSUPPORTED',
     `volume "${asking.volume}" requested recursive read-only mode, but it is not supported by the runtime`,
     'never',

@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { PodLimits, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { type CgroupManager, PODS_CGROUP_PATHS } from '../pods-cgroup/parent.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';

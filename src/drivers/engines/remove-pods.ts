@@ -1,5 +1,5 @@
 /** Removes the containers, sandboxes and Pod volumes of a stopped node from one runtime. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ContainerEngine } from './pod-files.ts';
@@ -10,8 +10,8 @@ const GONE_MS = 30_000;
 
 /**
  * Removes all containers, sandboxes and Pod volumes, and returns the uids of the Pods. It repeats until the runtime
- * lists nothing, because the engine may still be creating or removing a container for a node that was killed. Faults:
- * CLI_TIMEOUT, and those of the runtime.
+ * lists nothing, because the engine may still be creating or removing a container for a node that was killed.
+ * @throws CLI_TIMEOUT, and those of the runtime.
  */
 export async function removeAllPods(
   runtime: Pick<ContainerEngine, 'listContainers' | 'removeContainer' | 'listSandboxes' | 'removeSandbox' | 'volumes'>,
@@ -32,7 +32,7 @@ export async function removeAllPods(
     if (ids.length === 0) return [...podUids];
     endMs ??= clock.monotonicMs() + GONE_MS;
     if (clock.monotonicMs() > endMs)
-      throw new Fault(
+      throw new KontikiError(
         'CLI_TIMEOUT',
         `the runtime did not remove ${ids.join(', ')} within ${GONE_MS / 1000} s`,
         'later',

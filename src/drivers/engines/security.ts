@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { ContainerSpec, SecurityProfile } from '#src/base/ports/runtime.ts';
 
 /** The directory of the seccomp profiles that Pods refer to, the same as for Kubernetes' kubelet. */
@@ -28,7 +28,7 @@ export const hasSeLinux = (enforced: readonly string[]): boolean =>
 
 /**
  * Builds a container's security options. `enforced` is the engine's own list, such as `name=seccomp,profile=default`.
- * Faults: RUNTIME_UNSUPPORTED.
+ * @throws RUNTIME_UNSUPPORTED.
  */
 export function buildContainerSecurityOptions(spec: Confined, enforced: readonly string[]): string[] {
   return [
@@ -55,7 +55,7 @@ function profileOption(
   if (profile === undefined) return [];
   if (profile.type === 'Unconfined') return [`${name}=unconfined`];
   if (!enforced.some((option) => option.split(',')[0] === `name=${name}`))
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_UNSUPPORTED',
       `the container engine of this node does not enforce ${name} profiles`,
       'never',
@@ -65,10 +65,14 @@ function profileOption(
   return [`${name}=${name === 'seccomp' ? seccompFile(own) : own}`];
 }
 
-/** The path of a seccomp profile. Faults: RUNTIME_UNSUPPORTED if it is outside the profile directory. */
+/** The path of a seccomp profile. @throws RUNTIME_UNSUPPORTED if it is outside the profile directory. */
 export function seccompPath(name: string): string {
   if (name.startsWith('/') || name.split('/').includes('..'))
-    throw new Fault('RUNTIME_UNSUPPORTED', `seccomp profile '${name}' is not below ${SECCOMP_DIRECTORY}`, 'never');
+    throw new KontikiError(
+      'RUNTIME_UNSUPPORTED',
+      `seccomp profile '${name}' is not below ${SECCOMP_DIRECTORY}`,
+      'never',
+    );
   return join(SECCOMP_DIRECTORY, name);
 }
 
@@ -78,7 +82,7 @@ function seccompFile(name: string): string {
   try {
     return JSON.stringify(JSON.parse(readFileSync(path, 'utf8')));
   } catch (error) {
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_UNSUPPORTED',
       `cannot load seccomp profile ${path}: ${errorMessageOf(error)}`,
       'later',

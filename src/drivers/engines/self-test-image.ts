@@ -6,7 +6,7 @@
 import { hash } from 'node:crypto';
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { findProgram } from '../system/commands.ts';
 import { libraryPathInImage, sharedLibrariesOf } from './demo-image.ts';
@@ -38,17 +38,17 @@ exit 1
 /**
  * Builds the self-test image if the engine lacks it. The returned command takes a host and a port, and exits with 0 if
  * it could connect.
- * Faults: RUNTIME_UNSUPPORTED without bash, and those of the runtime.
+ * @throws RUNTIME_UNSUPPORTED without bash, and those of the runtime.
  */
 export async function ensureSelfTestImage(
   runtime: Pick<Runtime, 'ensureImage' | 'loadImages'>,
 ): Promise<{ image: string; command: string[] }> {
   const bash = findProgram('bash');
-  if (bash === undefined) throw new Fault('RUNTIME_UNSUPPORTED', 'the program bash is missing', 'never');
+  if (bash === undefined) throw new KontikiError('RUNTIME_UNSUPPORTED', 'the program bash is missing', 'never');
   try {
     await runtime.ensureImage(IMAGE, 'Never');
   } catch (error) {
-    if (isFault(error, 'RUNTIME_UNAVAILABLE')) throw error;
+    if (isKontikiError(error, 'RUNTIME_UNAVAILABLE')) throw error;
     await runtime.loadImages(await archiveOf(bash));
   }
   return { image: IMAGE, command: [BASH, '-c', SCRIPT, 'self-test'] };

@@ -1,6 +1,6 @@
 /** Wraps a Disk so that it is slow, hangs, fails or is full while that fault is injected. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import type { FaultConditions, ImposedCondition } from './leases.ts';
 
@@ -26,9 +26,9 @@ function faulty(file: DiskFile, leases: FaultConditions): DiskFile {
   };
   const write: DiskFile['write'] = async (offset, chunks) => {
     if (meet('full-disk').length > 0)
-      throw new Fault('DISK_FULL', `${file.path}: no space is left (an injected fault)`, 'later');
+      throw new KontikiError('DISK_FULL', `${file.path}: no space is left (an injected fault)`, 'later');
     if (meet('disk-errors').length > 0)
-      throw new Fault('DISK_IO', `${file.path}: input/output error (an injected fault)`, 'never');
+      throw new KontikiError('DISK_IO', `${file.path}: input/output error (an injected fault)`, 'never');
     await file.write(offset, chunks);
   };
   const sync = async (): Promise<void> => {

@@ -1,7 +1,7 @@
 /** Programs that exchange lines with this process over their standard input and output. */
 import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { LineProcess, LineProcessCommand } from '#src/base/ports/line-process.ts';
 
 const LOG_CHARACTERS_MAX = 2000;
@@ -27,7 +27,7 @@ export function startLineProcess({ command, directory, env, prefix }: LineProces
   const keep = (text: string): void => void (log = (log + text).slice(-LOG_CHARACTERS_MAX));
   const fail = (code: string, what: string): void => {
     const last = log.trim() === '' ? '' : `; its last output:\n${log.trim()}`;
-    waiting?.reject(new Fault(code, `'${command.join(' ')}' ${what}${last}`, 'never'));
+    waiting?.reject(new KontikiError(code, `'${command.join(' ')}' ${what}${last}`, 'never'));
   };
   const stop = (why = 'was stopped'): void => {
     if (end !== undefined) return;

@@ -4,7 +4,7 @@
  * the link closes.
  */
 import type { Transport, TransportLink } from '#src/base/ports/transport.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { FaultConditions, ImposedCondition } from './leases.ts';
 
 /** The time after which TCP repeats a lost packet (RFC 6298: at least a second; Linux: 200 ms). */
@@ -33,11 +33,19 @@ export function withFaultyLinks(transport: Transport, leases: FaultConditions): 
       }),
     async connect(options) {
       if (options.expectedCommonName !== undefined && isCut(options.expectedCommonName))
-        throw new Fault('NETWORK_UNREACHABLE', `${options.address} cannot be reached: the network is cut`, 'later');
+        throw new KontikiError(
+          'NETWORK_UNREACHABLE',
+          `${options.address} cannot be reached: the network is cut`,
+          'later',
+        );
       const link = await transport.connect(options);
       if (!isCut(link.peer.commonName)) return faulty(link, leases);
       link.close('the network is cut');
-      throw new Fault('NETWORK_UNREACHABLE', `${options.address} cannot be reached: the network is cut`, 'later');
+      throw new KontikiError(
+        'NETWORK_UNREACHABLE',
+        `${options.address} cannot be reached: the network is cut`,
+        'later',
+      );
     },
   };
 }

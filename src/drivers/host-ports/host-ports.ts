@@ -8,7 +8,7 @@
 import { connect, createServer, isIPv6, type Server, type Socket } from 'node:net';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HostPort } from '#src/base/ports/runtime.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ForwardedHostPort, HostPortRules } from '../dataplane/host-port-rules.ts';
 import {
   type HostPortClientFilter,

@@ -4,8 +4,8 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { HttpRequestFault, requestFailureReason } from '#src/base/http-faults.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
+import { HttpRequestError, requestFailureReason } from '#src/base/http-errors.ts';
 import type {
   HttpFetchOptions,
   HttpFetchResult,
@@ -38,7 +38,8 @@ function poolOf(options: HttpFetchOptions): ConnectionPool {
 
 /**
  * Sends one request and buffers the response. With `isKept` the connection stays open for later requests, so a command
- * that sends five requests needs only one handshake. Faults: HTTP_*.
+ * that sends five requests needs only one handshake.
+ * @throws HTTP_*.
  */
 export function fetchHttpBuffered(options: HttpFetchOptions, { isKept = false } = {}): Promise<HttpFetchResult> {
   return new Promise((resolve, reject) => {
@@ -49,7 +50,7 @@ export function fetchHttpBuffered(options: HttpFetchOptions, { isKept = false } 
     let leaveQueue: (() => void) | undefined;
     let isOver = false;
     const timer = setTimeout(
-      () => fail(new Fault('HTTP_TIMEOUT', `${url} did not answer within ${timeoutMs} ms`, 'later')),
+      () => fail(new KontikiError('HTTP_TIMEOUT', `${url} did not answer within ${timeoutMs} ms`, 'later')),
       timeoutMs,
     );
     const onProgress =
@@ -116,7 +117,7 @@ function readResponse(response: IncomingMessage, { url, bodyBytesMax }: HttpFetc
     response.on('data', (chunk: Buffer) => {
       size += chunk.length;
       if (size <= bodyBytesMax) chunks.push(chunk);
-      else reject(new Fault('HTTP_BODY_TOO_LARGE', `${url} answered more than ${bodyBytesMax} bytes`, 'never'));
+      else reject(new KontikiError('HTTP_BODY_TOO_LARGE', `${url} answered more than ${bodyBytesMax} bytes`, 'never'));
     });
     response.on('error', (error) => reject(faultOf(error, url)));
     response.on('end', () =>
@@ -125,7 +126,7 @@ function readResponse(response: IncomingMessage, { url, bodyBytesMax }: HttpFetc
   });
 }
 
-/** Sends one request and streams the response. Faults: HTTP_*. */
+/** Sends one request and streams the response. @throws HTTP_*. */
 export function fetchHttpStreamed(options: HttpOpenOptions): Promise<HttpStreamingResponse> {
   return new Promise((resolve, reject) => {
     const { url, method, headers = {}, body, timeoutMs } = options;
@@ -134,13 +135,13 @@ export function fetchHttpStreamed(options: HttpOpenOptions): Promise<HttpStreami
     const isChunked = body !== undefined && headers['content-length'] === undefined;
     const all = isChunked ? { ...headers, 'transfer-encoding': 'chunked' } : headers;
     const sent = sendEgressRequest(new URL(url), { method, headers: all, ...trustOf(options) }, routeOf(options));
-    const fail = (fault: Fault): void => {
+    const fail = (fault: KontikiError): void => {
       clearTimeout(timer);
       sent.destroy();
       reject(fault);
     };
     const timer = setTimeout(
-      () => fail(new Fault('HTTP_TIMEOUT', `${url} did not answer within ${timeoutMs} ms`, 'later')),
+      () => fail(new KontikiError('HTTP_TIMEOUT', `${url} did not answer within ${timeoutMs} ms`, 'later')),
       timeoutMs,
     );
     sent.on('error', (error) => fail(faultOf(error, url)));
@@ -181,8 +182,8 @@ function answerOf(sent: ClientRequest, response: IncomingMessage, url: string): 
   };
 }
 
-function faultOf(error: NodeJS.ErrnoException, url: string): Fault {
-  if (error instanceof Fault) return error;
+function faultOf(error: NodeJS.ErrnoException, url: string): KontikiError {
+  if (error instanceof KontikiError) return error;
   const code = error.code ?? '';
   if (
     code.startsWith('ERR_TLS') ||
@@ -191,9 +192,9 @@ function faultOf(error: NodeJS.ErrnoException, url: string): Fault {
     code.includes('UNABLE_TO_VERIFY')
   ) {
     const detail = `the certificate is not trusted (${requestFailureReason(error)})`;
-    return new HttpRequestFault('HTTP_CERTIFICATE', { url, detail, cause: error });
+    return new HttpRequestError('HTTP_CERTIFICATE', { url, detail, cause: error });
   }
-  return new HttpRequestFault('HTTP_UNREACHABLE', { url, detail: errorMessageOf(error), cause: error });
+  return new HttpRequestError('HTTP_UNREACHABLE', { url, detail: errorMessageOf(error), cause: error });
 }
 
 /** The maximum number of cached TLS contexts. Creating one from certificates costs more than the request itself. */
@@ -229,7 +230,7 @@ function trustOf(options: Identified): object {
 
 function routeOf({ url, isOutside, isInCluster }: Identified): EgressRoute {
   if (isOutside !== true) return { isInCluster };
-  const refusal = (): Fault =>
-    new Fault('HTTP_UNREACHABLE', `${url} leads to an address of the node itself, which is not asked`, 'never');
+  const refusal = (): KontikiError =>
+    new KontikiError('HTTP_UNREACHABLE', `${url} leads to an address of the node itself, which is not asked`, 'never');
   return { guard: { refusal } };
 }

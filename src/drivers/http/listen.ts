@@ -1,12 +1,12 @@
-/** Starts a TCP listener, with Faults that explain why listening failed. */
+/** Starts a TCP listener, with KontikiErrors that explain why listening failed. */
 import type { Http2SecureServer, ServerHttp2Session } from 'node:http2';
 import type { Server } from 'node:net';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { HttpServeOptions } from '#src/base/ports/http.ts';
 
 /**
- * Listens on an address, and resolves with the port. Faults: HTTP_ADDRESS_IN_USE, HTTP_ADDRESS_UNAVAILABLE,
- * HTTP_PERMISSION.
+ * Listens on an address, and resolves with the port.
+ * @throws HTTP_ADDRESS_IN_USE, HTTP_ADDRESS_UNAVAILABLE, HTTP_PERMISSION.
  */
 export function listenOn(server: Server, address: HttpServeOptions['listen'][number]): Promise<number> {
   return new Promise((resolve, reject) => {
@@ -14,7 +14,7 @@ export function listenOn(server: Server, address: HttpServeOptions['listen'][num
       const where = `${address.host}:${address.port}`;
       if (error.code === 'EADDRINUSE')
         reject(
-          new Fault(
+          new KontikiError(
             'HTTP_ADDRESS_IN_USE',
             `${where} is in use by another process; stop it, or choose another port (--port)`,
             'never',
@@ -22,10 +22,12 @@ export function listenOn(server: Server, address: HttpServeOptions['listen'][num
           ),
         );
       else if (error.code === 'EADDRNOTAVAIL')
-        reject(new Fault('HTTP_ADDRESS_UNAVAILABLE', `${where}: this machine has no such address`, 'never', error));
+        reject(
+          new KontikiError('HTTP_ADDRESS_UNAVAILABLE', `${where}: this machine has no such address`, 'never', error),
+        );
       else if (error.code === 'EACCES')
         reject(
-          new Fault(
+          new KontikiError(
             'HTTP_PERMISSION',
             `${where} needs privileges; choose a port of 1024 or above (--port)`,
             'never',
@@ -59,7 +61,7 @@ export class SharedListeners {
     });
   }
 
-  /** Closes the listeners, or opens them again. Faults: those of `listenOn`. */
+  /** Closes the listeners, or opens them again. @throws those of `listenOn`. */
   async switch(isOn: boolean): Promise<void> {
     for (const [listener, address] of this.addresses) {
       if (isOn && !listener.listening) await listenOn(listener, address);

@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { PeerCertificate, TLSSocket } from 'node:tls';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { HttpBodyLimits, HttpClientIdentity, HttpHeaders, HttpRequest } from '#src/base/ports/http.ts';
 import { readRequestHeaders } from './headers.ts';
 
@@ -60,7 +60,7 @@ function readBody(request: Body, { bytesMax, timeoutMs, pause, announced }: Limi
     const chunks: Buffer[] = [];
     let size = 0;
     const timer = setTimeout(
-      () => finish(new Fault('HTTP_BODY_TIMEOUT', `the body did not arrive within ${timeoutMs} ms`, 'never')),
+      () => finish(new KontikiError('HTTP_BODY_TIMEOUT', `the body did not arrive within ${timeoutMs} ms`, 'never')),
       timeoutMs,
     );
     function finish(fault?: Error): void {
@@ -74,8 +74,8 @@ function readBody(request: Body, { bytesMax, timeoutMs, pause, announced }: Limi
         resolve(chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks, size));
       }
     }
-    const tooLarge = (): Fault =>
-      new Fault('HTTP_BODY_TOO_LARGE', `the body is larger than ${bytesMax} bytes`, 'never');
+    const tooLarge = (): KontikiError =>
+      new KontikiError('HTTP_BODY_TOO_LARGE', `the body is larger than ${bytesMax} bytes`, 'never');
     if (Number(announced ?? 0) > bytesMax) {
       finish(tooLarge());
       return;
@@ -94,10 +94,10 @@ function readBody(request: Body, { bytesMax, timeoutMs, pause, announced }: Limi
       finish();
     });
     request.once('error', (error) =>
-      finish(new Fault('HTTP_ABORTED', `the request broke off: ${error.message}`, 'never', error)),
+      finish(new KontikiError('HTTP_ABORTED', `the request broke off: ${error.message}`, 'never', error)),
     );
     request.once('close', () => {
-      if (!ended) finish(new Fault('HTTP_ABORTED', 'the client went away before the end of the body', 'never'));
+      if (!ended) finish(new KontikiError('HTTP_ABORTED', 'the client went away before the end of the body', 'never'));
     });
   });
 }
@@ -107,7 +107,7 @@ async function* partsOf(request: Body): AsyncGenerator<Uint8Array> {
     // The stream is not destroyed on return, because the server must be able to respond after it has stopped reading.
     for await (const part of request.iterator({ destroyOnReturn: false })) yield part as Buffer;
   } catch (error) {
-    throw new Fault('HTTP_ABORTED', `the request broke off: ${errorMessageOf(error)}`, 'never', error);
+    throw new KontikiError('HTTP_ABORTED', `the request broke off: ${errorMessageOf(error)}`, 'never', error);
   }
 }
 

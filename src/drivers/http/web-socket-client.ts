@@ -1,7 +1,7 @@
 /** Reads a WebSocket to its end, for commands that exec in a Pod. */
 import { WebSocket } from 'ws';
-import { errorMessageOf } from '#src/base/fault.ts';
-import { HttpRequestFault } from '#src/base/http-faults.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
+import { HttpRequestError } from '#src/base/http-errors.ts';
 
 const REFUSAL_CHARACTERS_MAX = 1000;
 
@@ -18,8 +18,8 @@ export interface WebSocketRequest {
 }
 
 /**
- * Returns all messages once the server has closed the WebSocket. Faults: HTTP_UNREACHABLE, HTTP_TIMEOUT,
- * HTTP_BODY_TOO_LARGE, HTTP_REFUSED.
+ * Returns all messages once the server has closed the WebSocket.
+ * @throws HTTP_UNREACHABLE, HTTP_TIMEOUT, HTTP_BODY_TOO_LARGE, HTTP_REFUSED.
  */
 export function readAllWebSocketMessages(request: WebSocketRequest): Promise<Buffer[]> {
   const { url, protocol, timeoutMs, bytesMax } = request;
@@ -29,7 +29,7 @@ export function readAllWebSocketMessages(request: WebSocketRequest): Promise<Buf
     const messages: Buffer[] = [];
     let bytes = 0;
     const fail = (code: string, why: string): void => {
-      reject(new HttpRequestFault(code, { url, detail: why }));
+      reject(new HttpRequestError(code, { url, detail: why }));
       clearTimeout(timer);
       socket.terminate();
     };

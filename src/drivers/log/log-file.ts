@@ -8,7 +8,7 @@ import { rotateLog } from '#src/base/rotate-log.js';
 /** The size at which the log is rotated. It is small enough to be copied synchronously in a few ms. */
 const FILE_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Opens a log file, and returns the function with which `createLog` writes its lines. Faults: those of openSync. */
+/** Opens a log file, and returns the function with which `createLog` writes its lines. @throws those of openSync. */
 export function createLogFile(path: string, bytesMax = FILE_BYTES_MAX): (line: string) => void {
   const file = openSync(path, 'a+', 0o600);
   let size = fstatSync(file).size;

@@ -9,7 +9,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } 
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { counted } from '#src/base/counted.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { NodeFaultRecord } from '#src/base/pod-faults.ts';
 import type { NodeProcessFault, NodeProcessFaults } from '#src/base/ports/node-fault-tools.ts';
 import { dataDirectoryHolderPid } from '../disk/lock.ts';
@@ -59,7 +59,7 @@ export const createNodeProcessFaults = (directory: string): NodeProcessFaults =>
   },
 });
 
-const refusal = (message: string): Fault => new Fault('POD_FAULT_REFUSED', message, 'never');
+const refusal = (message: string): KontikiError => new KontikiError('POD_FAULT_REFUSED', message, 'never');
 const pathOf = (data: string, { record }: NodeProcessFault, type: 'json' | 'log' | 'lifted'): string =>
   join(keeperFolderOf(data), `${record.id}.${type}`);
 

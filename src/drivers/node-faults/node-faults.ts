@@ -3,7 +3,7 @@
  * but has its conditions in memory, so nothing polls. Without a fault, each call costs one look at an empty map.
  * Read next: keepers.ts (faults of the process), shared-port.ts.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { NodeFaultCondition, SideLinks } from '#src/base/ports/node-fault-tools.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Transport, TransportLink } from '#src/base/ports/transport.ts';
@@ -73,7 +73,7 @@ function withSideLinks(plain: Transport): { transport: Transport; sideLinks: Sid
     sideLinks: {
       onAccept: (handle) => void (accept = handle),
       async connect({ address, member, timeoutMs }) {
-        if (own === undefined) throw new Fault('NETWORK_UNREACHABLE', 'this node is starting', 'later');
+        if (own === undefined) throw new KontikiError('NETWORK_UNREACHABLE', 'this node is starting', 'later');
         return await plain.connect({
           ...own,
           address,

@@ -3,7 +3,7 @@
  * node that is cut off or frozen leaves those ports, as a load balancer would drop it. Otherwise every third `kubectl`
  * would hang, and so would every third lookup of the other nodes' Pods.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { DatagramServer } from '#src/base/ports/datagrams.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 

@@ -1,6 +1,6 @@
 /** Makes gRPC calls to plug-ins over their Unix sockets. */
 import { Client, credentials, type ServiceError, status as codes } from '@grpc/grpc-js';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { PluginStreamHandlers } from '#src/base/ports/plugins.ts';
 import type { GrpcServiceDefinition } from '../system/messages.ts';
@@ -11,8 +11,8 @@ const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface PluginCalls {
   /**
-   * Makes a unary call. `method` has the form csi.v1.Node/NodeGetInfo. Faults: PLUGIN_UNKNOWN, PLUGIN_UNAVAILABLE,
-   * PLUGIN_REFUSED.
+   * Makes a unary call. `method` has the form csi.v1.Node/NodeGetInfo.
+   * @throws PLUGIN_UNKNOWN, PLUGIN_UNAVAILABLE, PLUGIN_REFUSED.
    */
   call: (path: string, method: string, request: object, timeoutMs: number, signal?: AbortSignal) => Promise<object>;
   /** Starts a streaming call, and returns a function that cancels it. */
@@ -45,7 +45,11 @@ export function createPluginCalls(): PluginCalls {
     const [service = '', name = ''] = method.split('/');
     const definition = PLUGIN_SERVICES[service]?.[name];
     if (definition === undefined)
-      throw new Fault('PLUGIN_UNKNOWN', `'${method}' is not a method of the plug-in APIs that Kontiki calls`, 'never');
+      throw new KontikiError(
+        'PLUGIN_UNKNOWN',
+        `'${method}' is not a method of the plug-in APIs that Kontiki calls`,
+        'never',
+      );
     return definition;
   };
 
@@ -111,11 +115,12 @@ async function connect(path: string): Promise<Client> {
   return new Client(`unix://${await shortenSocketPath(path)}`, credentials.createInsecure(), options);
 }
 
-function faultOf(error: ServiceError | null, method: string): Fault {
+function faultOf(error: ServiceError | null, method: string): KontikiError {
   const call = method.slice(method.indexOf('/') + 1);
   const said = error?.details || error?.message || 'no answer';
   const isSilent = error === null || [codes.UNAVAILABLE, codes.DEADLINE_EXCEEDED].includes(error.code);
-  if (isSilent) return new Fault('PLUGIN_UNAVAILABLE', `the plug-in does not answer ${call}: ${said}`, 'later', error);
+  if (isSilent)
+    return new KontikiError('PLUGIN_UNAVAILABLE', `the plug-in does not answer ${call}: ${said}`, 'later', error);
   const name = codes[error.code] ?? String(error.code);
-  return new Fault('PLUGIN_REFUSED', `${FIXED_TEXTS.grpcStatus} ${name} desc = ${said}`, 'later', error);
+  return new KontikiError('PLUGIN_REFUSED', `${FIXED_TEXTS.grpcStatus} ${name} desc = ${said}`, 'later', error);
 }

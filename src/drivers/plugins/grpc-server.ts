@@ -8,7 +8,7 @@ import {
   status,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
 import { PLUGIN_SERVICES } from './schema.ts';
 

@@ -2,7 +2,7 @@
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';

@@ -5,7 +5,7 @@
 import { writeSync } from 'node:fs';
 import { BlockList } from 'node:net';
 import type { FaultHost } from '#src/base/fault-request.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { PacketDelay } from '#src/base/ports/pod-fault-tools.ts';
 import { loadFfi } from '../system/ffi.ts';
 

@@ -9,7 +9,7 @@
  * Read next: delay-line.ts (that process).
  */
 import { fileURLToPath } from 'node:url';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { AppliedPodFault, PacketDelay, PodFaultOutcome } from '#src/base/ports/pod-fault-tools.ts';
 import { runSystemCommand } from '../system/commands.ts';
 import { divertThroughProcess } from './fault-process.ts';
@@ -29,12 +29,12 @@ for address in $6; do "$1" neighbour replace "$address" lladdr "$4" dev "$2" nud
 exit \${failed:-0}`,
 };
 
-/** Faults: POD_FAULT_REFUSED; from its end, POD_FAULT_NOT_UNDONE. */
+/** @throws POD_FAULT_REFUSED; from its end, POD_FAULT_NOT_UNDONE. */
 export async function delayPacketsOnLink(ip: string, device: string, delay: PacketDelay): Promise<AppliedPodFault> {
   const listed = await runSystemCommand(ip, ['-json', 'neighbour', 'show', 'dev', device, 'nud', 'permanent']);
   const neighbours = JSON.parse(listed) as { dst: string; lladdr: string }[];
   const podMac = neighbours[0]?.lladdr;
-  if (podMac === undefined) throw new Fault('POD_FAULT_REFUSED', 'its link is not set up yet', 'never');
+  if (podMac === undefined) throw new KontikiError('POD_FAULT_REFUSED', 'its link is not set up yet', 'never');
   const [index = ''] = (await runSystemCommand(ip, ['-oneline', 'link', 'show', 'dev', device])).split(':');
   const addresses = neighbours.map(({ dst }) => dst).join(' ');
   const end = await divertThroughProcess<unknown, PodFaultOutcome>({

@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { type ChildProcessExit, onChildProcessExit } from '#src/base/child-process.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { LOW_MEMORY_V8_FLAGS } from '../companions.ts';
 
 /** How long the process may take to start, and to pass on what it still holds. */
@@ -24,7 +24,7 @@ interface FaultProcess<Ready> {
   divert: (ready: Ready) => Promise<() => Promise<unknown>>;
 }
 
-/** Returns the function that ends it. Faults: POD_FAULT_REFUSED; from that function, POD_FAULT_NOT_UNDONE. */
+/** Returns the function that ends it. @throws POD_FAULT_REFUSED; from that function, POD_FAULT_NOT_UNDONE. */
 export async function divertThroughProcess<Ready, Result>(
   options: FaultProcess<Ready>,
 ): Promise<() => Promise<Result>> {
@@ -48,7 +48,7 @@ export async function divertThroughProcess<Ready, Result>(
   const describe = ({ message, status }: ChildProcessExit): string =>
     `the process that ${does} ended with ${status}${message === '' ? '' : `: ${message}`}`;
   const first = await inTime(Promise.race([ready.promise, exited]));
-  if (typeof first !== 'string') throw new Fault('POD_FAULT_REFUSED', describe(first), 'never');
+  if (typeof first !== 'string') throw new KontikiError('POD_FAULT_REFUSED', describe(first), 'never');
   const restore = await divert(JSON.parse(first) as Ready).catch(async (error: unknown) => {
     await stop();
     throw error;
@@ -61,7 +61,7 @@ export async function divertThroughProcess<Ready, Result>(
     due.resolve();
     await Promise.allSettled([restored]);
     const exit = await stop();
-    if (exit.status !== '0') throw new Fault('POD_FAULT_NOT_UNDONE', describe(exit), 'never');
+    if (exit.status !== '0') throw new KontikiError('POD_FAULT_NOT_UNDONE', describe(exit), 'never');
     await restored;
     return JSON.parse(lastLine) as Result;
   };

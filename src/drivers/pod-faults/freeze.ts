@@ -1,5 +1,5 @@
 /** Stops all processes of containers until the fault ends. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { PodFaultTools } from '#src/base/ports/pod-fault-tools.ts';
 import { isContainerProcess } from '../engines/container-processes.ts';
 import { inThawOrder, stopProcesses, thawProcesses } from '../engines/freezer.ts';
@@ -11,7 +11,7 @@ const PARENTS_WAIT_MS_MAX = 500;
 
 export const freezeContainers: PodFaultTools['freeze'] = async (containers, then) => {
   if (containers.some(({ id, pid, isIsolated }) => isIsolated && !isContainerProcess(pid, id)))
-    throw new Fault(
+    throw new KontikiError(
       'POD_FAULT_REFUSED',
       'a container has just exited, or the engine runs it on another machine',
       'never',

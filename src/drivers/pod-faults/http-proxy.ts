@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { counted } from '#src/base/counted.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { HttpInterception, PodFaultOutcome } from '#src/base/ports/pod-fault-tools.ts';
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import { addressMatchesOf } from './drop-rules.ts';

@@ -25,7 +25,7 @@ export interface FaultProxy {
   close(): Promise<PodFaultOutcome>;
 }
 
-/** Faults: POD_FAULT_REFUSED; from its end, POD_FAULT_NOT_UNDONE. */
+/** @throws POD_FAULT_REFUSED; from its end, POD_FAULT_NOT_UNDONE. */
 export async function interceptInPod(
   { nsenter, nft }: Record<'nsenter' | 'nft', string>,
   pid: number,

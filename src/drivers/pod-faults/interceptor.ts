@@ -1,6 +1,6 @@
 /** The process that runs a fault's proxy in a Pod's network namespace. fault-process.ts has its protocol. */
 import { existsSync, readFileSync, writeSync } from 'node:fs';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Interception } from '#src/base/ports/pod-fault-tools.ts';
 import { startDnsFaultProxy } from './dns-proxy.ts';
 import { startHttpFaultProxy } from './http-proxy.ts';

@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { PodFaultTools, PodLinkName } from '#src/base/ports/pod-fault-tools.ts';
 import { podDeviceName } from '../dataplane/devices.ts';
 import { hasNetworkDevice } from '../dataplane/host-network.ts';
@@ -94,7 +94,7 @@ function hasLink({ clusterId, podUid }: PodLinkName): boolean {
 
 const newTableName = ({ clusterId }: PodLinkName): string => `${clusterNftTableName(clusterId)}-fault-${randomName()}`;
 const randomName = (): string => randomBytes(4).toString('hex');
-const refusal = (message: string): Fault => new Fault('POD_FAULT_REFUSED', message, 'never');
+const refusal = (message: string): KontikiError => new KontikiError('POD_FAULT_REFUSED', message, 'never');
 const sumOf = (text: string, pattern: RegExp): number =>
   [...text.matchAll(pattern)].reduce((sum, [, count]) => sum + Number(count), 0);
 

@@ -1,13 +1,13 @@
 /** Finds the port on which a Pod serves, and closes the connections that bypass a fault's proxy. */
 import { existsSync, readFileSync } from 'node:fs';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
 
 /** As /proc/net/tcp and tcp6 write 127.0.0.0/8 and ::1. */
 const LOOPBACK = /^(0{16}FFFF0000)?.{6}7F$|^0{24}01000000$/;
 const CLOSED_AT_ONCE_MAX = 200;
 
-/** Faults: POD_FAULT_REFUSED. */
+/** @throws POD_FAULT_REFUSED. */
 export function chooseListeningPort(pid: number, wanted: number | undefined): number {
   const listeners = [`/proc/${pid}/net/tcp`, `/proc/${pid}/net/tcp6`]
     .filter(existsSync)
@@ -16,7 +16,7 @@ export function chooseListeningPort(pid: number, wanted: number | undefined): nu
   const ports = [...new Set(listeners.map((match) => Number.parseInt(match[2]!, 16)))];
   if (wanted === undefined ? ports.length === 1 : ports.includes(wanted)) return wanted ?? ports[0]!;
   const why = `'port' is ${wanted ?? 'missing'}; it must be one on which the Pod listens: ${ports.join(', ')}`;
-  throw new Fault('POD_FAULT_REFUSED', ports.length === 0 ? 'it listens on no TCP port' : why, 'never');
+  throw new KontikiError('POD_FAULT_REFUSED', ports.length === 0 ? 'it listens on no TCP port' : why, 'never');
 }
 
 /**

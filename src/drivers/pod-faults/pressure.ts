@@ -10,7 +10,7 @@ import { freemem } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { PodFaultTools } from '#src/base/ports/pod-fault-tools.ts';
 import { LOW_MEMORY_V8_FLAGS } from '../companions.ts';
 import { writableCgroupRoot } from '../engines/cgroup.ts';
@@ -19,7 +19,7 @@ import { isInCgroupOf, killContainerProcess } from '../engines/container-process
 const WORKER = fileURLToPath(new URL('./pressure-worker.ts', import.meta.url));
 const START_MS = 30_000;
 
-const refusal = (message: string): Fault => new Fault('POD_FAULT_REFUSED', message, 'never');
+const refusal = (message: string): KontikiError => new KontikiError('POD_FAULT_REFUSED', message, 'never');
 
 export const pressOnContainer: PodFaultTools['press'] = async ({ id, pid }, { resource, amount }) => {
   if (!isInCgroupOf(pid, id))

@@ -4,7 +4,7 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { type ChildProcessExit, onChildProcessExit } from '#src/base/child-process.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { extractErrorCause } from '../system/commands.ts';
 
 const APPLIED = 'applied\n';
@@ -14,7 +14,7 @@ const ERROR_CHARACTERS_MAX = 4000;
 /**
  * Runs the script `apply`, and returns the function that runs `undo` and returns its output. Both get `args` as their
  * positional parameters. `undo` must exit with 0 only if the change is gone.
- * Faults: POD_FAULT_REFUSED with the error output of `apply`; from the returned function, POD_FAULT_NOT_UNDONE.
+ * @throws POD_FAULT_REFUSED with the error output of `apply`; from the returned function, POD_FAULT_NOT_UNDONE.
  */
 export async function applyUntilUndone(
   { apply, undo }: { apply: string; undo: string },
@@ -35,12 +35,12 @@ export async function applyUntilUndone(
     const late = Promise.withResolvers<never>();
     const timer = setTimeout(() => {
       child.stdin.end();
-      late.reject(new Fault(code, `a system command did not finish in ${TIMEOUT_MS / 1000} s`, 'never'));
+      late.reject(new KontikiError(code, `a system command did not finish in ${TIMEOUT_MS / 1000} s`, 'never'));
     }, TIMEOUT_MS);
     return await Promise.race([work, late.promise]).finally(() => clearTimeout(timer));
   };
   const early = await inTime(Promise.race([applied.promise, closed]), 'POD_FAULT_REFUSED');
-  if (early !== undefined) throw new Fault('POD_FAULT_REFUSED', extractErrorCause(early.message), 'never');
+  if (early !== undefined) throw new KontikiError('POD_FAULT_REFUSED', extractErrorCause(early.message), 'never');
   return async () => {
     child.stdin.end();
     const { status, message } = await inTime(closed, 'POD_FAULT_NOT_UNDONE');
@@ -56,5 +56,5 @@ export async function applyUntilUndone(
   };
 }
 
-const notUndone = (why: string): Fault =>
-  new Fault('POD_FAULT_NOT_UNDONE', `the fault did not end as planned: ${why}`, 'never');
+const notUndone = (why: string): KontikiError =>
+  new KontikiError('POD_FAULT_NOT_UNDONE', `the fault did not end as planned: ${why}`, 'never');

@@ -1,7 +1,7 @@
 /** The node's part in fencing Pods, for every runtime: it indexes their containers, and starts nothing without a lease. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
@@ -42,7 +42,7 @@ export function withPodFence<R extends Runtime>(runtime: R, { directory, log }: 
 
   function requireLease(podUid: string | undefined): void {
     if (podUid !== undefined && isFenced(podUid))
-      throw new Fault('RUNTIME_REFUSED', "the Pod is stopped until its volume's replicas answer again", 'later');
+      throw new KontikiError('RUNTIME_REFUSED', "the Pod is stopped until its volume's replicas answer again", 'later');
   }
 
   /** A Pod gets its volumes before its containers, so no container needs the index before a volume process has run. */

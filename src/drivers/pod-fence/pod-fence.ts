@@ -4,7 +4,7 @@
  * (the node's side).
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { PodFencePort } from '#src/base/ports/pod-fence.ts';
 import { PodLeaseFiles } from './lease-files.ts';
 import { LinuxPodProcesses } from './pod-processes.ts';
@@ -37,7 +37,7 @@ export function createPodFencePort(directory: string): PodFencePort {
         watchdog = { child: startWatchdog(directory), startedMs: nowMs, isRestart: watchdog !== undefined };
       files.write(leases, { volumeProcess: process.pid, watchdog: watchdog.child.pid ?? 0 });
       if (watchdog.isRestart && nowMs - watchdog.startedMs < RESTART_MS)
-        throw new Fault('VOLUME_WATCHDOG', "the process 'kontiki volumes --watchdog' keeps exiting", 'later');
+        throw new KontikiError('VOLUME_WATCHDOG', "the process 'kontiki volumes --watchdog' keeps exiting", 'later');
     },
   };
 }

@@ -19,7 +19,7 @@ DefaultDependencies=no
 export const podsParentOf = (manager: CgroupManager): string | undefined =>
   ({ none: undefined, cgroupfs: PODS_CGROUP_PATHS.cgroupfs, systemd: PODS_CGROUP_PATHS.systemd.slice(1) })[manager];
 
-/** The same for an installed node, whose Pods must outlast the beginning of a shutdown. Faults: DATAPLANE_COMMAND. */
+/** The same for an installed node, whose Pods must outlast the beginning of a shutdown. @throws DATAPLANE_COMMAND. */
 export async function preparePodsParent(manager: CgroupManager): Promise<string | undefined> {
   if (manager !== 'systemd') return podsParentOf(manager);
   const missing = DROP_INS.filter((path) => !existsSync(path));

@@ -6,7 +6,7 @@ import { stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Worker } from 'node:worker_threads';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { UserPolicyRunner } from '#src/base/ports/policies.ts';
 
 /** The memory limit of one policy, including its copy of the cluster's state. */
@@ -35,15 +35,15 @@ export function createUserPolicyRunner(): UserPolicyRunner {
       });
       worker.unref();
       const waiting: Waiting[] = [];
-      let ended: Fault | undefined;
+      let ended: KontikiError | undefined;
       const end = (message: string) => {
-        ended ??= new Fault('POLICY_ENDED', message, 'later');
+        ended ??= new KontikiError('POLICY_ENDED', message, 'later');
         for (const one of waiting.splice(0)) one.reject(ended);
       };
       worker.on('message', (reply: Reply) => {
         const one = waiting.shift();
         if (reply.ok) one?.resolve(reply.answer);
-        else one?.reject(new Fault('POLICY_FAILED', reply.message, 'later'));
+        else one?.reject(new KontikiError('POLICY_FAILED', reply.message, 'later'));
       });
       worker.on('error', (error: unknown) =>
         end(`its thread ended: ${error instanceof Error ? error.message : 'unknown'}`),

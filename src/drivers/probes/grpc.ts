@@ -1,7 +1,7 @@
 /** A gRPC health check (grpc.health.v1): one call over HTTP/2. Its two small messages are encoded without a library. */
 import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import { connect as connectHttp2 } from 'node:http2';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { ProtobufWriter } from '#src/base/protobuf.ts';
 
@@ -34,7 +34,7 @@ export function probeGrpc(target: ProbeTarget & { type: 'grpc' }, timeoutMs: num
       clearTimeout(timer);
       session.destroy();
       if (why === undefined) resolve({});
-      else reject(new Fault('RUNTIME_PROBE', why, 'later'));
+      else reject(new KontikiError('RUNTIME_PROBE', why, 'later'));
     };
     const timer = setTimeout(() => end(`timeout: health rpc did not complete within ${timeoutMs / 1000}s`), timeoutMs);
     session.on('error', (error) =>

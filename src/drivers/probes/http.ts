@@ -3,7 +3,7 @@ import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { isIPv6 } from 'node:net';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { setPauseTolerantTimeout } from '../system/fair-wait.ts';
 
@@ -49,7 +49,7 @@ export async function probeHttp(target: HttpTarget, timeoutMs: number): Promise<
     const next = nextOf(request, answer);
     if (next === undefined) return { status: answer.status, body: answer.body };
     if (requests === REDIRECTS_MAX)
-      throw new Fault('RUNTIME_PROBE', `Get "${next.href}": stopped after ${REDIRECTS_MAX} redirects`, 'later');
+      throw new KontikiError('RUNTIME_PROBE', `Get "${next.href}": stopped after ${REDIRECTS_MAX} redirects`, 'later');
     // The Host header is kept only if the redirect stays on the same server.
     const { host: _, ...others } = request.headers;
     const headers = next.host === request.url.host ? request.headers : others;
@@ -109,7 +109,7 @@ function get({ url, path, headers, isHook }: Request, timeoutMs: number): Promis
       sent.destroy();
     };
     const fail = (why: string): void => {
-      reject(new Fault('RUNTIME_PROBE', `Get "${url.origin}${path}": ${why}`, 'later'));
+      reject(new KontikiError('RUNTIME_PROBE', `Get "${url.origin}${path}": ${why}`, 'later'));
       close();
     };
     let awaited = 'awaiting headers';

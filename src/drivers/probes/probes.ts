@@ -1,6 +1,6 @@
 /** Sends probes as the kubelet does, with Kubernetes' own failure messages. */
 import { connect } from 'node:net';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Prober, ProbeResponse, ProbeTarget } from '#src/base/ports/prober.ts';
 import { setPauseTolerantTimeout } from '../system/fair-wait.ts';
 import { probeGrpc } from './grpc.ts';
@@ -19,7 +19,7 @@ function probeTcp({ host, port, bytes }: ProbeTarget & { type: 'tcp' }, timeoutM
     const fail = (why: string, cause?: Error): void => {
       stopWaiting();
       socket.destroy();
-      reject(new Fault('RUNTIME_PROBE', `dial tcp ${host}:${port}: ${why}`, 'later', cause));
+      reject(new KontikiError('RUNTIME_PROBE', `dial tcp ${host}:${port}: ${why}`, 'later', cause));
     };
     const stopWaiting = setPauseTolerantTimeout(timeoutMs, () => fail('i/o timeout'));
     const succeed = (): void => {

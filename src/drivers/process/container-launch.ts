@@ -1,5 +1,5 @@
 /** Puts together how a container's program, or a command of `exec`, is started: confinement, resolver, privileges and variables. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { readJsonFile } from '../system/json-files.ts';
 import { isSameProcessAlive } from '../system/process-identity.ts';
 import { launchInOwnRoot, launchInRootOf, launchUnderLandlock, type ProcessLaunch } from './confinement/confinement.ts';
@@ -32,7 +32,7 @@ export function launchOfContainer(container: LaunchedContainer, program: string)
   return withPrivileges(container, newLaunch(container, { program, errorDescriptor: SHIM_DESCRIPTOR }));
 }
 
-/** Returns undefined if the container has no such program. Faults: RUNTIME_NOT_FOUND. */
+/** Returns undefined if the container has no such program. @throws RUNTIME_NOT_FOUND. */
 export function launchOfExec(container: LaunchedContainer, program: string): ProcessLaunch | undefined {
   const { files, file } = container;
   const place = { cwd: file.spec.workingDir ?? '/', env: environmentOf(container) };
@@ -43,7 +43,7 @@ export function launchOfExec(container: LaunchedContainer, program: string): Pro
   // The shim writes the state only after the process has entered its root. Before that, its root is the host's.
   const state = readJsonFile<ShimStateFile>(files.container(file.id, 'state.json'));
   if (state === undefined || !isSameProcessAlive(state))
-    throw new Fault('RUNTIME_NOT_FOUND', `container ${file.id} is not running`, 'later');
+    throw new KontikiError('RUNTIME_NOT_FOUND', `container ${file.id} is not running`, 'later');
   if (!isProgramExecutable(program, { ...place, root: `/proc/${state.pid}/root` })) return undefined;
   return withPrivileges(container, launchInRootOf(state.pid, place));
 }

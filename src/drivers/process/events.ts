@@ -1,7 +1,7 @@
 /** Reports the exit of the process runtime's containers and sandboxes, from the files that their shims write. */
 import { type FSWatcher, watch } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';

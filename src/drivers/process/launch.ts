@@ -4,7 +4,7 @@
 import { spawn } from 'node:child_process';
 import { userInfo } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
 import { hostProgramOf } from '#src/base/process-runtime.ts';
 import { DEMO_IMAGE, isDemoImage } from '#src/base/demo-image.ts';
@@ -29,12 +29,12 @@ export const DEMO_PROGRAM_FILES = [process.execPath, DEMO, ...(process.env['LD_L
 /** The directory in which programs look for token, ca.crt and namespace. */
 const SERVICE_ACCOUNT_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 
-/** The command line of a container. Faults: RUNTIME_IMAGE_PULL if the spec names no program to run. */
+/** The command line of a container. @throws RUNTIME_IMAGE_PULL if the spec names no program to run. */
 export function hostProcessCommand(spec: ContainerSpec): string[] {
   if (spec.command && spec.command.length > 0) return [...spec.command, ...(spec.args ?? [])];
   if (isDemoImage(spec.image)) return [process.execPath, DEMO, ...(spec.args ?? [])];
   if (hostProgramOf(spec) !== undefined) return [...(spec.args ?? [])];
-  throw new Fault(
+  throw new KontikiError(
     'RUNTIME_IMAGE_PULL',
     `the process runtime has no images, so '${spec.image}' cannot be run by itself; give the container a command (a program of this host), use ${DEMO_IMAGE}, or start a Docker engine and restart the cluster`,
     'never',
@@ -82,7 +82,7 @@ export async function startNetnsHolder(options: { unshare?: string }): Promise<S
   const sleep = findProgram('sleep');
   const sh = findProgram('sh');
   if (!unshare || !sleep || !sh)
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_UNSUPPORTED',
       'unshare, sh and sleep are needed for network namespaces (Debian: util-linux, dash, coreutils)',
       'never',
@@ -97,7 +97,7 @@ export async function startNetnsHolder(options: { unshare?: string }): Promise<S
   child.unref();
   await new Promise<void>((resolve, reject) => {
     const failed = (why: string, error?: Error): void =>
-      reject(new Fault('RUNTIME_START_FAILED', `the sandbox could not be started: ${why}`, 'later', error));
+      reject(new KontikiError('RUNTIME_START_FAILED', `the sandbox could not be started: ${why}`, 'later', error));
     child.stdout.once('data', () => resolve());
     child.once('error', (error) => failed(error.message, error));
     child.once('exit', (code, signal) => failed(`unshare --net ended with ${signal ?? `exit code ${code}`}`));
@@ -105,7 +105,7 @@ export async function startNetnsHolder(options: { unshare?: string }): Promise<S
   child.stdout.destroy();
   const pid = child.pid ?? 0;
   const started = processStartTime(pid);
-  if (started === undefined) throw new Fault('RUNTIME_START_FAILED', 'the sandbox ended at once', 'later');
+  if (started === undefined) throw new KontikiError('RUNTIME_START_FAILED', 'the sandbox ended at once', 'later');
   return { pid, started, bootId: bootId() };
 }
 

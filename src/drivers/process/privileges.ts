@@ -2,19 +2,19 @@
  * Limits the privileges of a container's processes with setpriv(1). A security setting that cannot be applied to or
  * enforced on a host process is rejected.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { findProgram } from '../system/commands.ts';
 
 function refuse(what: string, why: string): never {
-  throw new Fault(
+  throw new KontikiError(
     'RUNTIME_UNSUPPORTED',
     `${what}: ${why}; start a Docker engine for this Pod, and restart the cluster`,
     'never',
   );
 }
 
-/** Rejects sandbox settings that the process runtime cannot apply. Faults: RUNTIME_UNSUPPORTED. */
+/** Rejects sandbox settings that the process runtime cannot apply. @throws RUNTIME_UNSUPPORTED. */
 export function rejectUnsupportedSandbox(spec: SandboxSpec): void {
   if (spec.sysctls && Object.keys(spec.sysctls).length > 0)
     refuse('securityContext.sysctls', 'the process runtime sets none');
@@ -29,7 +29,7 @@ interface Who {
 
 const self = (): Who => ({ uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 });
 
-/** The setpriv arguments to put before the command. Faults: RUNTIME_UNSUPPORTED, naming the unsupported field. */
+/** The setpriv arguments to put before the command. @throws RUNTIME_UNSUPPORTED, naming the unsupported field. */
 export function setprivArguments(spec: ContainerSpec, who: Who = self()): string[] {
   refuseUnkept(spec);
   const isRoot = who.uid === 0;
@@ -70,7 +70,7 @@ export function confinedSetprivArguments(): string[] {
   return setpriv([...capabilities, '--no-new-privs']);
 }
 
-/** Rejects a container that asks for more than `confinedSetprivArguments` leaves it. Faults: RUNTIME_UNSUPPORTED. */
+/** Rejects a container that asks for more than `confinedSetprivArguments` leaves it. @throws RUNTIME_UNSUPPORTED. */
 export function rejectUnconfinable({ privileged, capabilities }: ContainerSpec): void {
   const why = "no container engine was found, and a process with that right could change this machine's files";
   if (privileged) refuse('securityContext.privileged', why);

@@ -32,7 +32,7 @@ import { attachToHostProcess, startHostProcessExec } from './sessions.ts';
 import { type ProcessRuntimeOptions, startShim } from './start.ts';
 import { readProcessContainerState, readProcessSandboxState } from './state.ts';
 import { readProcessContainerUsage } from './usage.ts';
-import { createProcessVolumes, imagesUnsupportedFault } from './volumes.ts';
+import { createProcessVolumes, imagesUnsupportedError } from './volumes.ts';
 
 /** The exit code of a removed container, as after SIGKILL. */
 const KILLED = 137;
@@ -82,8 +82,8 @@ const imageCalls = {
       user: String(process.getuid?.() ?? 0),
     }),
   listImages: () => Promise.resolve([{ id: 'process://kontiki/demo', names: [DEMO_IMAGE], bytes: 0 }]),
-  saveImage: () => Promise.reject(imagesUnsupportedFault()),
-  loadImages: () => Promise.reject(imagesUnsupportedFault()),
+  saveImage: () => Promise.reject(imagesUnsupportedError()),
+  loadImages: () => Promise.reject(imagesUnsupportedError()),
   removeUnusedImage: () => Promise.resolve(undefined),
 } satisfies Partial<Runtime>;
 

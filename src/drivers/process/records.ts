@@ -1,7 +1,7 @@
 /** Reads the sandboxes and containers of the process runtime from their files. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isSameProcessAlive } from '#src/drivers/system/process-identity.ts';
 import { readJsonFile } from '../system/json-files.ts';
 import {
@@ -14,10 +14,10 @@ import {
 
 export interface ProcessRuntimeRecords {
   readonly files: ProcessRuntimeFiles;
-  /** Reads a sandbox. Faults: RUNTIME_NOT_FOUND. */
+  /** Reads a sandbox. @throws RUNTIME_NOT_FOUND. */
   sandbox(id: string): SandboxRecordFile;
   sandboxes(): SandboxRecordFile[];
-  /** Reads a container. Faults: RUNTIME_NOT_FOUND. */
+  /** Reads a container. @throws RUNTIME_NOT_FOUND. */
   container(id: string): ContainerRecordFile;
   containers(): ContainerRecordFile[];
   /** The state that a container's shim has written; undefined if there is none yet. */
@@ -38,7 +38,7 @@ export function createProcessRuntimeRecords(files: ProcessRuntimeFiles): Process
     files,
     sandbox(id) {
       const file = readJsonFile<SandboxRecordFile>(files.sandbox(id));
-      if (!file) throw new Fault('RUNTIME_NOT_FOUND', `there is no sandbox ${id}`, 'never');
+      if (!file) throw new KontikiError('RUNTIME_NOT_FOUND', `there is no sandbox ${id}`, 'never');
       return file;
     },
     sandboxes: () =>
@@ -47,7 +47,7 @@ export function createProcessRuntimeRecords(files: ProcessRuntimeFiles): Process
         .flatMap((name) => readJsonFile<SandboxRecordFile>(join(files.sandboxes, name)) ?? []),
     container(id) {
       const file = containerFile(id);
-      if (!file) throw new Fault('RUNTIME_NOT_FOUND', `there is no container ${id}`, 'never');
+      if (!file) throw new KontikiError('RUNTIME_NOT_FOUND', `there is no container ${id}`, 'never');
       return file;
     },
     containers: () => listDirectorySorted(files.containers).flatMap((id) => containerFile(id) ?? []),

@@ -1,6 +1,6 @@
 /** The sandboxes of the process runtime. Each has host ports and, if the node has privileges, a network namespace. */
 import { randomBytes } from 'node:crypto';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
 import { readJsonFile, writeJsonFileAtomic } from '../system/json-files.ts';
@@ -39,7 +39,7 @@ export function createProcessSandboxes(
     async runSandbox(spec) {
       if (listDirectorySorted(files.sandboxes).length >= SANDBOXES_MAX) {
         const why = `${SANDBOXES_MAX} sandboxes are the limit of the process runtime`;
-        throw new Fault('RUNTIME_UNAVAILABLE', why, 'later');
+        throw new KontikiError('RUNTIME_UNAVAILABLE', why, 'later');
       }
       rejectUnsupportedSandbox(spec);
       const holder = options.namespaces && !spec.hostNetwork ? await startNetnsHolder(options) : undefined;

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { closeSync, constants, openSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import type { ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createOutputFrameParser, type OutputHandler } from '../engines/output-frames.ts';
 import { findProgram } from '../system/commands.ts';
 import { openCriLogFile } from '../engines/log-files.ts';
@@ -60,8 +60,8 @@ export function startHostProcessExec(options: {
   launch: ProcessLaunch | undefined;
 }): ExecSession {
   const { tty, netnsPath, launch } = options;
-  const failure = (why: string, cause?: Error): Fault =>
-    new Fault('RUNTIME_START_FAILED', `exec: "${options.command[0]}": ${why}`, 'never', cause);
+  const failure = (why: string, cause?: Error): KontikiError =>
+    new KontikiError('RUNTIME_START_FAILED', `exec: "${options.command[0]}": ${why}`, 'never', cause);
   if (launch === undefined) {
     const exited = Promise.reject(failure('executable file not found in $PATH'));
     exited.catch(() => undefined); // The caller receives the error when it awaits `exited`.
@@ -183,7 +183,9 @@ function connectTo(directory: string): Promise<Socket> {
     const socket = connect(`/proc/self/fd/${opened}/attach.sock`);
     socket.once('error', (error) => {
       closeSync(opened);
-      reject(new Fault('RUNTIME_UNAVAILABLE', `the shim of the container does not answer: ${error.message}`, 'later'));
+      reject(
+        new KontikiError('RUNTIME_UNAVAILABLE', `the shim of the container does not answer: ${error.message}`, 'later'),
+      );
     });
     socket.once('connect', () => {
       closeSync(opened);

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ProcessConfinement } from '#src/base/ports/runtime.ts';
@@ -31,7 +31,7 @@ const NO_SHIM: ExpiringProblemKind = {
 const SHIM = fileURLToPath(new URL('./shim.js', import.meta.url));
 const START_TIMEOUT_MS = 30_000;
 
-/** Starts a container's shim, and resolves when the program runs or has run. Faults: RUNTIME_START_FAILED. */
+/** Starts a container's shim, and resolves when the program runs or has run. @throws RUNTIME_START_FAILED. */
 export async function startShim(
   files: ProcessRuntimeFiles,
   {
@@ -44,7 +44,7 @@ export async function startShim(
   const { id } = file;
   const state = readProcessSandboxState(sandbox);
   if (state.state !== 'ready')
-    throw new Fault('RUNTIME_START_FAILED', `sandbox ${file.sandboxId} is not running`, 'later');
+    throw new KontikiError('RUNTIME_START_FAILED', `sandbox ${file.sandboxId} is not running`, 'later');
   const command = hostProcessCommand(file.spec);
   const [program = ''] = command;
   createProcessTerminationFile(files, id);
@@ -63,7 +63,7 @@ export async function startShim(
     oomScoreAdj: file.spec.oomScoreAdj,
   });
   if (!existsSync(cwd)) {
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_START_FAILED',
       `workingDir '${file.spec.workingDir}' does not exist on this host`,
       'never',
@@ -74,7 +74,7 @@ export async function startShim(
     const message = missingProgramMessage(program);
     const exit: ShimExitFile = { finishedAtMs: Date.now(), exitCode: 128, reason: 'StartError', message };
     writeJsonFileAtomic(files.container(id, 'exit.json'), exit);
-    throw new Fault('RUNTIME_START_FAILED', message, 'never');
+    throw new KontikiError('RUNTIME_START_FAILED', message, 'never');
   }
   const shim = spawn(process.execPath, ['--max-semi-space-size=1', SHIM, files.container(id)], {
     detached: true,
@@ -94,11 +94,11 @@ async function untilStarted(files: ProcessRuntimeFiles, id: string): Promise<voi
   while (Date.now() < end) {
     const exit = readJsonFile<ShimExitFile>(files.container(id, 'exit.json'));
     if (exit?.reason === 'StartError')
-      throw new Fault('RUNTIME_START_FAILED', exit.message ?? 'the command could not be started', 'never');
+      throw new KontikiError('RUNTIME_START_FAILED', exit.message ?? 'the command could not be started', 'never');
     if (exit || readJsonFile<ShimStateFile>(files.container(id, 'state.json'))) return;
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
-  throw new Fault(
+  throw new KontikiError(
     'RUNTIME_START_FAILED',
     `the shim of container ${id} did not start within ${START_TIMEOUT_MS} ms`,
     'later',

@@ -1,5 +1,5 @@
 /** The volumes of Pods whose containers are processes of this host. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { commonVolumeMethods } from '../volumes/common-calls.ts';
@@ -7,8 +7,8 @@ import { unmountNfsVolumes } from '../volumes/nfs.ts';
 import { createSecretTmpfs } from '../volumes/secret-memory.ts';
 import { applyFsGroupSync, createVolumeFiles } from '../volumes/volumes.ts';
 
-export const imagesUnsupportedFault = (): Fault =>
-  new Fault('RUNTIME_UNSUPPORTED', 'this node runs programs of its host, and has no images', 'never');
+export const imagesUnsupportedError = (): KontikiError =>
+  new KontikiError('RUNTIME_UNSUPPORTED', 'this node runs programs of its host, and has no images', 'never');
 
 export function createProcessVolumes(directory: string, log?: Log): Volumes {
   const files = createVolumeFiles(directory);
@@ -29,7 +29,7 @@ export function createProcessVolumes(directory: string, log?: Log): Volumes {
       if (isNew && volume.fsGroup !== undefined) applyFsGroupSync(hostPath, volume.fsGroup, 'write');
       return { hostPath };
     },
-    mountImage: () => Promise.reject(imagesUnsupportedFault()),
+    mountImage: () => Promise.reject(imagesUnsupportedError()),
     async remove(podUid) {
       await unmountNfsVolumes(podUid);
       files.remove(podUid);

@@ -8,7 +8,7 @@ import { accessSync, constants } from 'node:fs';
 import { type FileHandle, open, readlink, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { runInShell, type ShellCommandInput } from './shells.ts';
 
 /**
@@ -56,10 +56,15 @@ export function extractErrorCause(said: string): string {
   return `${message.replace(/^\S+:\d+:\d+-\d+: /, '').trim()} (in '${excerpt}')`.slice(0, SAID_MAX);
 }
 
-const faultOf = (program: string, args: readonly string[], said: string, error?: unknown): Fault =>
-  new Fault('DATAPLANE_COMMAND', `${program} ${args.join(' ')} failed: ${extractErrorCause(said)}`, 'later', error);
+const faultOf = (program: string, args: readonly string[], said: string, error?: unknown): KontikiError =>
+  new KontikiError(
+    'DATAPLANE_COMMAND',
+    `${program} ${args.join(' ')} failed: ${extractErrorCause(said)}`,
+    'later',
+    error,
+  );
 
-/** Runs a program to completion and returns its stdout. Faults: DATAPLANE_COMMAND with the program's error output. */
+/** Runs a program to completion and returns its stdout. @throws DATAPLANE_COMMAND with the program's error output. */
 export async function runSystemCommand(program: string, args: string[], input = ''): Promise<string> {
   if (input.length <= SHELL_INPUT_MAX) return await runWith(program, args, input);
   const file = await namelessFile(input);

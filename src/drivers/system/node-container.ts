@@ -4,7 +4,7 @@
  */
 import { lstatSync, readlinkSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 /** A link to the root of the engine's file system. */
 export const CONTAINER_ENGINE_FS_ROOT = '/run/engine-root';
@@ -52,7 +52,7 @@ export function forwardedFromAddresses(): 'loopback' | 'localhost' | undefined {
   return process.env[NODE_CONTAINER_ENV.onlyLocalhost] === undefined ? 'loopback' : 'localhost';
 }
 
-/** The path by which this process reaches the file that the engine sees at `path`. Faults: RUNTIME_VOLUME. */
+/** The path by which this process reaches the file that the engine sees at `path`. @throws RUNTIME_VOLUME. */
 export function localPathOfEngineHostFile(path: string): string {
   if (nodeContainerName() === undefined) return path;
   const there = resolvePathAsIfChrooted(CONTAINER_ENGINE_FS_ROOT, path);
@@ -75,7 +75,7 @@ export function resolvePathAsIfChrooted(root: string, path: string): string {
       continue;
     }
     links += 1;
-    if (links > LINKS_MAX) throw new Fault('RUNTIME_VOLUME', `${path} leads through too many links`, 'later');
+    if (links > LINKS_MAX) throw new KontikiError('RUNTIME_VOLUME', `${path} leads through too many links`, 'later');
     const target = readlinkSync(root + next);
     resolved = target.startsWith('/') ? '/' : dirname(next);
     parts.unshift(...target.split('/'));

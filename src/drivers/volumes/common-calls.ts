@@ -1,6 +1,6 @@
 /** The methods of the Volumes port that are the same for every engine. */
 import { open, stat } from 'node:fs/promises';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { measureDiskSpace } from './disk-space.ts';
 import { giveVolumeToGroup } from './fs-group.ts';
@@ -56,7 +56,7 @@ async function readBelow({ hostPath, path, bytesMax }: Parameters<Volumes['readF
     // The type is checked first, because opening a named pipe would block until it has a writer.
     const stats = await stat(at);
     if (!stats.isFile() || stats.size > bytesMax)
-      throw new Fault('RUNTIME_VOLUME', `${path} must be a regular file of at most ${bytesMax} bytes`, 'later');
+      throw new KontikiError('RUNTIME_VOLUME', `${path} must be a regular file of at most ${bytesMax} bytes`, 'later');
     await using file = await open(at);
     const { buffer, bytesRead } = await file.read(new Uint8Array(stats.size), 0, stats.size, 0);
     return buffer.subarray(0, bytesRead);

@@ -1,6 +1,6 @@
 /** Measures the file system that holds a path, since a Pod's volume may be a file system of its own. */
 import { statfs } from 'node:fs/promises';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { DiskSpace } from '#src/base/ports/volumes.ts';
 import { isNfsMountPath } from './nfs.ts';
 
@@ -12,11 +12,12 @@ const PENDING_MAX = 2;
 const ANSWER_MS = 1000;
 const pending = new Set<string>();
 
-/** Measures the space of a file system. Faults: RUNTIME_VOLUME if it does not respond. */
+/** Measures the space of a file system. @throws RUNTIME_VOLUME if it does not respond. */
 export async function measureDiskSpace(hostPath: string): Promise<DiskSpace> {
-  const late = (): Fault => new Fault('RUNTIME_VOLUME', `the file system of ${hostPath} does not answer`, 'later');
+  const late = (): KontikiError =>
+    new KontikiError('RUNTIME_VOLUME', `the file system of ${hostPath} does not answer`, 'later');
   if (isNfsMountPath(hostPath))
-    throw new Fault('RUNTIME_VOLUME', `${hostPath} is on an NFS server, which may hang`, 'never');
+    throw new KontikiError('RUNTIME_VOLUME', `${hostPath} is on an NFS server, which may hang`, 'never');
   if (pending.has(hostPath) || pending.size >= PENDING_MAX) throw late();
   pending.add(hostPath);
   const asked = statfs(hostPath).finally(() => pending.delete(hostPath));

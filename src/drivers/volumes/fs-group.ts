@@ -1,13 +1,13 @@
 /** Applies a Pod's fsGroup to a volume that may hold many files, without blocking the node. */
 import { chmod, lchown, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 
 const DIRECTORY_BITS = 0o2770;
 const FILE_BITS = 0o660;
 
-/** Applies fsGroup where the file system allows it. `onEntry` is called for each file and folder. Faults: RUNTIME_VOLUME. */
+/** Applies fsGroup where the file system allows it. `onEntry` is called for each file and folder. @throws RUNTIME_VOLUME. */
 export async function giveVolumeToGroup(
   { path, fsGroup, unlessRootHas }: Parameters<Volumes['giveToGroup']>[0],
   onEntry?: () => void,
@@ -15,7 +15,12 @@ export async function giveVolumeToGroup(
   await applyFsGroupToTree(path, fsGroup, { unlessRootHas, onEntry }).catch((error: NodeJS.ErrnoException) => {
     // The file system is read-only or does not support groups. Kubernetes starts the Pod anyway.
     if (['EROFS', 'EPERM', 'ENOTSUP'].includes(error.code ?? '')) return;
-    throw new Fault('RUNTIME_VOLUME', `fsGroup ${fsGroup} cannot be applied: ${errorMessageOf(error)}`, 'later', error);
+    throw new KontikiError(
+      'RUNTIME_VOLUME',
+      `fsGroup ${fsGroup} cannot be applied: ${errorMessageOf(error)}`,
+      'later',
+      error,
+    );
   });
 }
 

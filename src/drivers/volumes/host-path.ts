@@ -2,7 +2,7 @@
  * hostPath volumes: checks that the path has the type that the Pod declares, and creates it if the type allows that.
  */
 import { closeSync, mkdirSync, openSync, type Stats, statSync } from 'node:fs';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 
 const CHECKS: Record<string, [what: string, is: (stats: Stats) => boolean]> = {
   Directory: ['a directory', (stats) => stats.isDirectory()],
@@ -23,15 +23,20 @@ export function openHostPath({ path, type }: { path: string; type: string }, fou
   const check = CHECKS[type];
   if (stats) {
     if (check && !check[1](stats))
-      throw new Fault('RUNTIME_VOLUME', `hostPath type check failed: ${path} is not ${check[0]}`, 'later');
+      throw new KontikiError('RUNTIME_VOLUME', `hostPath type check failed: ${path} is not ${check[0]}`, 'later');
     return;
   }
   try {
     if (type === '' || type === 'DirectoryOrCreate') mkdirSync(found, { recursive: true, mode: 0o755 });
     else if (type === 'FileOrCreate') closeSync(openSync(found, 'a', 0o644));
-    else throw new Fault('RUNTIME_VOLUME', `hostPath type check failed: ${path} is not ${check?.[0]}`, 'later');
+    else throw new KontikiError('RUNTIME_VOLUME', `hostPath type check failed: ${path} is not ${check?.[0]}`, 'later');
   } catch (error) {
-    if (error instanceof Fault) throw error;
-    throw new Fault('RUNTIME_VOLUME', `hostPath ${path} cannot be made: ${errorMessageOf(error)}`, 'later', error);
+    if (error instanceof KontikiError) throw error;
+    throw new KontikiError(
+      'RUNTIME_VOLUME',
+      `hostPath ${path} cannot be made: ${errorMessageOf(error)}`,
+      'later',
+      error,
+    );
   }
 }

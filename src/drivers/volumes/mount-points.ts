@@ -59,8 +59,8 @@ async function isDirectory(path: string): Promise<boolean | undefined> {
 }
 
 /**
- * Creates a mount point safely inside a volume in which containers may have created symbolic links. Faults:
- * RUNTIME_VOLUME.
+ * Creates a mount point safely inside a volume in which containers may have created symbolic links.
+ * @throws RUNTIME_VOLUME.
  */
 function makeInside(root: string, path: string, kind: 'directory' | 'file'): void {
   const cut = kind === 'directory' ? path.length : path.lastIndexOf('/') + 1;

@@ -14,7 +14,7 @@ import { spawn } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { mkdirSync, readdirSync, rmdirSync, unlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import type { NfsVolume } from '#src/base/ports/volumes.ts';
 import { extractErrorCause, findProgram } from '../system/commands.ts';
 import { nodeContainerName } from '../system/node-container.ts';
@@ -27,7 +27,7 @@ const SAID_CHARS_MAX = 4096;
 export const isNfsMountPath = (path: string): boolean => path.startsWith(`${NFS_MOUNTS}/`);
 const isMounted = (path: string): boolean => listMountsBelow(path).includes(path);
 
-/** Mounts a volume, unless an earlier process of the node has. Faults: RUNTIME_VOLUME, RUNTIME_PERMISSION, RUNTIME_UNSUPPORTED. */
+/** Mounts a volume, unless an earlier process of the node has. @throws RUNTIME_VOLUME, RUNTIME_PERMISSION, RUNTIME_UNSUPPORTED. */
 export async function mountNfsVolume({
   podUid,
   name,
@@ -42,9 +42,9 @@ export async function mountNfsVolume({
   );
   if (isMounted(hostPath)) return { hostPath };
   if (process.getuid?.() !== 0 || nodeContainerName() !== undefined)
-    throw new Fault('RUNTIME_PERMISSION', 'nfs volumes need a node that runs as root on its machine', 'never');
+    throw new KontikiError('RUNTIME_PERMISSION', 'nfs volumes need a node that runs as root on its machine', 'never');
   if (findProgram('mount.nfs') === undefined)
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_UNSUPPORTED',
       'nfs volumes need mount.nfs on the node: install the package nfs-common or nfs-utils',
       'later',
@@ -64,7 +64,8 @@ export async function mountNfsVolume({
     hostPath,
   ]);
   // With `nofail` it succeeds in any case, and the Pod would write to the memory of /run.
-  if (!isMounted(hostPath)) throw new Fault('RUNTIME_VOLUME', `mounting ${source} failed without a message`, 'later');
+  if (!isMounted(hostPath))
+    throw new KontikiError('RUNTIME_VOLUME', `mounting ${source} failed without a message`, 'later');
   return { hostPath };
 }
 
@@ -106,7 +107,7 @@ release /proc/self/cwd
 mkdir -p "$target"
 exec "$mount" --no-canonicalize --bind /proc/self/cwd "$target"`;
 
-/** Returns a path that leads to what a mounted volume has at the subPath now. Faults: RUNTIME_VOLUME. */
+/** Returns a path that leads to what a mounted volume has at the subPath now. @throws RUNTIME_VOLUME. */
 export async function bindNfsSubPath(root: string, subPath: string): Promise<string> {
   // No volume has a dot in its name.
   const target = `${root}.${hash('sha256', subPath).slice(0, 16)}`;
@@ -124,7 +125,7 @@ export async function bindNfsSubPath(root: string, subPath: string): Promise<str
   return target;
 }
 
-/** Detaches a Pod's volumes without asking their servers. Idempotent. Faults: RUNTIME_VOLUME. */
+/** Detaches a Pod's volumes without asking their servers. Idempotent. @throws RUNTIME_VOLUME. */
 export async function unmountNfsVolumes(podUid: string): Promise<void> {
   const folder = join(NFS_MOUNTS, podUid);
   let names: string[];
@@ -143,7 +144,7 @@ export async function unmountNfsVolumes(podUid: string): Promise<void> {
       ).catch((error: unknown) => {
         if (isMounted(path)) throw error;
       });
-    if (isMounted(path)) throw new Fault('RUNTIME_VOLUME', `${path} is still mounted`, 'later');
+    if (isMounted(path)) throw new KontikiError('RUNTIME_VOLUME', `${path} is still mounted`, 'later');
     try {
       rmdirSync(path);
     } catch {
@@ -168,7 +169,7 @@ function runKillable(
       clearTimeout(timer);
       child.stderr.destroy();
       if (why === undefined) resolve();
-      else reject(new Fault('RUNTIME_VOLUME', `${what} failed: ${why}`, 'later'));
+      else reject(new KontikiError('RUNTIME_VOLUME', `${what} failed: ${why}`, 'later'));
     };
     const timer = setTimeout(() => {
       try {

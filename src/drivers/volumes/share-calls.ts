@@ -10,7 +10,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { onChildProcessExit } from '#src/base/child-process.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { LOW_MEMORY_V8_FLAGS } from '../companions.ts';
 import type { ShareCall, ShareMessage, ShareMethods } from './share-process.ts';
 
@@ -23,7 +23,7 @@ const OUTPUT_CHARS_MAX = 500;
 /** By mount point. A Pod makes one call at a time for each container, which bounds the queue. */
 const turns = new Map<string, { processes: number; waiting: Set<() => void> }>();
 
-/** `share` is the mount point. Faults: RUNTIME_VOLUME. */
+/** `share` is the mount point. @throws RUNTIME_VOLUME. */
 export async function callOnShare<M extends keyof ShareMethods>(
   share: string,
   method: M,
@@ -41,7 +41,7 @@ async function takeTurn(share: string): Promise<() => void> {
     state.waiting.add(resolve);
     const timer = setTimeout(() => {
       state.waiting.delete(resolve);
-      reject(new Fault('RUNTIME_VOLUME', `the share at ${share} has not finished earlier calls`, 'later'));
+      reject(new KontikiError('RUNTIME_VOLUME', `the share at ${share} has not finished earlier calls`, 'later'));
     }, SHARE_SILENT_MS_MAX);
     await promise;
     clearTimeout(timer);
@@ -66,7 +66,7 @@ async function callInChild(share: string, call: ShareCall, exited: () => void): 
     throw error;
   }
   const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-  const fail = (message: string): void => reject(new Fault('RUNTIME_VOLUME', message, 'later'));
+  const fail = (message: string): void => reject(new KontikiError('RUNTIME_VOLUME', message, 'later'));
   const timer = setTimeout(
     () => fail(`the share at ${share} has not answered within ${SHARE_SILENT_MS_MAX / 1000} s; check its server`),
     SHARE_SILENT_MS_MAX,
@@ -80,7 +80,7 @@ async function callInChild(share: string, call: ShareCall, exited: () => void): 
   child.on('message', (message: ShareMessage) => {
     if (message.type === 'progress') timer.refresh();
     else if (message.type === 'result') resolve(message.result);
-    else reject(new Fault(message.code, message.message, message.retry));
+    else reject(new KontikiError(message.code, message.message, message.retry));
   });
   // A failure to send means that the child has ended, which its exit reports.
   if (child.connected) child.send(call, () => undefined);

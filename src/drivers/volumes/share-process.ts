@@ -1,7 +1,7 @@
 /** The child process that makes one call to a share for a node (share-calls.ts). It may hang at any time. */
 import { execFileSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, statSync } from 'node:fs';
-import { errorMessageOf, type Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, type KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { findProgram } from '../system/commands.ts';
 import { giveVolumeToGroup } from './fs-group.ts';
@@ -35,7 +35,7 @@ export interface ShareCall {
 export type ShareMessage =
   | { type: 'progress' }
   | { type: 'result'; result: unknown }
-  | ({ type: 'fault' } & Pick<Fault, 'code' | 'message' | 'retry'>);
+  | ({ type: 'fault' } & Pick<KontikiError, 'code' | 'message' | 'retry'>);
 
 /** Answers one call. The parent then kills this process. */
 export function serveShareCall(): void {
@@ -50,7 +50,7 @@ async function answer({ method, argument }: ShareCall): Promise<ShareMessage> {
   try {
     return { type: 'result', result: await (METHODS[method] as (argument: unknown) => unknown)(argument) };
   } catch (error) {
-    const { code, retry } = isFault(error) ? error : ({ code: 'RUNTIME_VOLUME', retry: 'later' } as const);
+    const { code, retry } = isKontikiError(error) ? error : ({ code: 'RUNTIME_VOLUME', retry: 'later' } as const);
     return { type: 'fault', code, retry, message: errorMessageOf(error) };
   }
 }

@@ -16,7 +16,7 @@ import {
   statSync,
 } from 'node:fs';
 import { join, relative } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isUnfinishedFolder, UNFINISHED_FOLDER_MODE } from './unfinished-folder.ts';
 
 /**
@@ -37,13 +37,13 @@ export interface OpenedSubPath {
   close(): void;
 }
 
-function leaves(root: string, subPath: string): Fault {
-  return new Fault('RUNTIME_VOLUME', `subPath '${subPath}' leads out of its volume (${root})`, 'never');
+function leaves(root: string, subPath: string): KontikiError {
+  return new KontikiError('RUNTIME_VOLUME', `subPath '${subPath}' leads out of its volume (${root})`, 'never');
 }
 
 /**
  * Opens `subPath` below `root`. Missing directories are created with the mode of `root`, unless `mustExist` is set.
- * Faults: RUNTIME_VOLUME.
+ * @throws RUNTIME_VOLUME.
  */
 export function openSubPath(root: string, subPath: string, { mustExist = false } = {}): OpenedSubPath {
   return process.platform === 'linux' ? walk(root, subPath, mustExist) : resolveWithoutProc(root, subPath, mustExist);
@@ -75,9 +75,14 @@ function walk(root: string, subPath: string, mustExist: boolean): OpenedSubPath 
     }
   } catch (error) {
     for (const opened of way) closeSync(opened);
-    if (error instanceof Fault) throw error;
+    if (error instanceof KontikiError) throw error;
     const { code = '' } = error as NodeJS.ErrnoException;
-    throw new Fault('RUNTIME_VOLUME', `subPath '${subPath}' of ${root} cannot be opened (${code})`, 'later', error);
+    throw new KontikiError(
+      'RUNTIME_VOLUME',
+      `subPath '${subPath}' of ${root} cannot be opened (${code})`,
+      'later',
+      error,
+    );
   }
   const last = way.pop() ?? -1;
   for (const opened of way) closeSync(opened);

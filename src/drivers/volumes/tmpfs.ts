@@ -1,6 +1,6 @@
 /** emptyDir volumes in memory: one tmpfs per volume, shared by the Pod's containers. Needs root. */
 import { readFileSync } from 'node:fs';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';

@@ -18,7 +18,7 @@ import {
 import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { ExistingVolume, VolumeFile } from '#src/base/ports/volumes.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isUnfinishedFolder, UNFINISHED_FOLDER_MODE } from './unfinished-folder.ts';
 import { createPodFolders, type PodFolders } from './pod-folders.ts';
 import { secretFolderOf } from './secret-memory.ts';
@@ -33,7 +33,7 @@ export interface VolumeFiles {
   };
   /** Finds a volume that was written earlier. */
   left(volume: { podUid: string; name: string }): ExistingVolume | undefined;
-  /** Creates or finds an emptyDir. Faults: RUNTIME_VOLUME_LOST if it must exist but is missing. */
+  /** Creates or finds an emptyDir. @throws RUNTIME_VOLUME_LOST if it must exist but is missing. */
   emptyDir(volume: { podUid: string; name: string; mustExist?: boolean }): { hostPath: string; isNew: boolean };
   /** The path of the volume, with links resolved. */
   at(volume: { podUid: string; name: string }): string;
@@ -134,7 +134,8 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
       // restricts its permissions.
       const found = statSync(place, { throwIfNoEntry: false });
       const isNew = found === undefined || isUnfinishedFolder(found);
-      if (found === undefined && mustExist) throw new Fault('RUNTIME_VOLUME_LOST', `${place} is missing`, 'later');
+      if (found === undefined && mustExist)
+        throw new KontikiError('RUNTIME_VOLUME_LOST', `${place} is missing`, 'later');
       const isShown = pods !== undefined && !podUid.startsWith(OF_CLAIM);
       const hostPath = found === undefined && isShown ? join(pods, podUid, EMPTY_DIRS, name) : at({ podUid, name });
       if (!isNew) return { hostPath, isNew };
@@ -162,7 +163,7 @@ function writeAll(directory: string, files: Record<string, VolumeFile>): void {
   mkdirSync(directory, { recursive: true, mode: 0o755 });
   for (const [path, { content, mode, owner, user }] of Object.entries(files)) {
     if (path.startsWith('/') || path.split('/').includes('..'))
-      throw new Fault('RUNTIME_VOLUME', `file name '${path}' leaves its volume`, 'never');
+      throw new KontikiError('RUNTIME_VOLUME', `file name '${path}' leaves its volume`, 'never');
     const file = join(directory, path);
     mkdirSync(dirname(file), { recursive: true, mode: 0o755 });
     writeFileSync(file, content);
@@ -211,7 +212,8 @@ async function bytesBelow(path: string, linked = new Set<string>()): Promise<num
 
 /**
  * Applies fsGroup to a volume as Kubernetes does: the group may read (and write) the existing files, and owns files
- * created later. Faults: RUNTIME_PERMISSION if this process is not root.
+ * created later.
+ * @throws RUNTIME_PERMISSION if this process is not root.
  */
 export function applyFsGroupSync(path: string, group: number, access: 'read' | 'write'): void {
   const stats = lstatSync(path);
@@ -222,7 +224,7 @@ export function applyFsGroupSync(path: string, group: number, access: 'read' | '
     chmodSync(path, (stats.mode & 0o7777) | (stats.isDirectory() ? file | 0o2110 : file));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error;
-    throw new Fault(
+    throw new KontikiError(
       'RUNTIME_PERMISSION',
       `fsGroup ${group} needs a node that runs as root: ${path} cannot be given to that group`,
       'never',

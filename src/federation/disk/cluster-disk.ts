@@ -18,7 +18,7 @@ import { FIRST_KEY_RANGE_READ, type StoreReader, type StoreView, UNLIMITED_RANGE
 import { getClusterRecord, putClusterRecord } from '#src/cluster/record-data.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import type { Proposer, StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
-import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { DELETE_RANGE_KEYS_MAX } from '#src/consensus/store/transaction.ts';
 
 const PAGE_BYTES = 4096;
@@ -182,8 +182,8 @@ export interface StoreBackedDiskOptions {
 
 export interface StoreBackedDisk extends Disk {
   /**
-   * Returns true if this process still owned the disk at some moment after the call began. Faults: those of a
-   * linearizable read.
+   * Returns true if this process still owned the disk at some moment after the call began.
+   * @throws those of a linearizable read.
    */
   isHeld(): Promise<boolean>;
 }
@@ -191,8 +191,8 @@ export interface StoreBackedDisk extends Disk {
 type Name = { directory: true } | { file: number; size: number };
 
 /**
- * Opens the disk, and fences all earlier owners. Faults: DISK_LOCKED if this node no longer leads the cluster, and those of a
- * proposal.
+ * Opens the disk, and fences all earlier owners.
+ * @throws DISK_LOCKED if this node no longer leads the cluster, and those of a proposal.
  */
 export async function openStoreBackedDisk(options: StoreBackedDiskOptions): Promise<StoreBackedDisk> {
   const { proposer, term, prefix, reader } = options;
@@ -222,8 +222,8 @@ function removal(prefix: string, count: number): StoreOperation[] {
   return Array.from({ length: times }, () => ({ type: 'deleteRange', ...range }));
 }
 
-const deposed = (term: number): Fault =>
-  new Fault(
+const deposed = (term: number): KontikiError =>
+  new KontikiError(
     'DISK_LOCKED',
     `this node no longer leads the cluster in term ${term}, or its federation member was restarted`,
     'never',
@@ -240,8 +240,8 @@ class StoredDisk implements StoreBackedDisk {
   readonly #kept = new Map<number, number>();
   #nextId = 1;
   #writing: Promise<void> = Promise.resolve();
-  #failure: Fault | undefined;
-  #lost: ((fault: Fault) => void) | undefined;
+  #failure: KontikiError | undefined;
+  #lost: ((fault: KontikiError) => void) | undefined;
 
   constructor(options: StoreBackedDiskOptions, view: StoreView, conditions: TransactionCondition[]) {
     this.#options = options;
@@ -291,7 +291,7 @@ class StoredDisk implements StoreBackedDisk {
 
   remove(path: string): Promise<void> {
     return settled(() => {
-      if (this.#directories.has(path)) throw new Fault('DISK_IO', `${path} is a directory`, 'never');
+      if (this.#directories.has(path)) throw new KontikiError('DISK_IO', `${path} is a directory`, 'never');
       this.#files.delete(path);
     });
   }
@@ -305,7 +305,7 @@ class StoredDisk implements StoreBackedDisk {
   }
 
   /** The owner record is the lock. `lost` is called when another process replaces it. */
-  lock(lost?: (fault: Fault) => void): Promise<void> {
+  lock(lost?: (fault: KontikiError) => void): Promise<void> {
     this.#lost = lost;
     return Promise.resolve();
   }
@@ -349,7 +349,7 @@ class StoredDisk implements StoreBackedDisk {
     return new Content(id, () => {
       if (this.#pageCount() < PAGES_MAX) return;
       const message = `the federation's state has no more room in the cluster's store (${STORE_BACKED_DISK_BYTES_MAX} bytes)`;
-      throw new Fault('DISK_FULL', message, 'later');
+      throw new KontikiError('DISK_FULL', message, 'later');
     });
   }
 
@@ -405,16 +405,17 @@ class StoredDisk implements StoreBackedDisk {
       // later sync could succeed and leave a hole in the log, and the member would acknowledge entries that are not
       // durable. So the failure is permanent: every further write fails, and the member must reopen the disk and read
       // it again.
-      const cause = isFault(error, 'DISK_LOCKED') ? error : undefined;
+      const cause = isKontikiError(error, 'DISK_LOCKED') ? error : undefined;
       this.#failure =
-        cause ?? new Fault('DISK_IO', `the cluster did not take a write: ${errorMessageOf(error)}`, 'never', error);
+        cause ??
+        new KontikiError('DISK_IO', `the cluster did not take a write: ${errorMessageOf(error)}`, 'never', error);
       this.#lost?.(this.#failure);
       throw this.#failure;
     }
   }
 
   #check(): void {
-    if (this.#failure !== undefined) throw new Fault('DISK_IO', this.#failure.message, 'never', this.#failure);
+    if (this.#failure !== undefined) throw new KontikiError('DISK_IO', this.#failure.message, 'never', this.#failure);
   }
 
   #changes(content: Content | undefined): StoreOperation[] {
@@ -477,4 +478,4 @@ function inside(path: string): string {
 }
 
 const parentOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
-const notFound = (path: string): Fault => new Fault('DISK_NOT_FOUND', `${path} does not exist`, 'never');
+const notFound = (path: string): KontikiError => new KontikiError('DISK_NOT_FOUND', `${path} does not exist`, 'never');

@@ -27,7 +27,8 @@ export type FederationLinkCredentials = Omit<LinkTlsCredentials, 'authorityPem'>
 
 /**
  * Issues a certificate for this process, with a private key that is never stored. Each cluster key is tried to decrypt
- * the CA. Faults: SEAL_BROKEN.
+ * the CA.
+ * @throws SEAL_BROKEN.
  */
 export async function issueFederationLinkCredentials(
   crypto: Crypto,
@@ -46,7 +47,7 @@ export async function issueFederationLinkCredentials(
   return { certificatePem, privateKeyPem };
 }
 
-/** Decrypts the cluster's link CA, trying each cluster key. Faults: SEAL_BROKEN. */
+/** Decrypts the cluster's link CA, trying each cluster key. @throws SEAL_BROKEN. */
 export async function decryptFederationLinkCa(
   crypto: Crypto,
   clusterKeys: string | readonly string[],

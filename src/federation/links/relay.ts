@@ -1,5 +1,5 @@
 /** Forwards the frames of another cluster's link through a stream, from the node that accepted it to the leader. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { LinkKind, TransportLink } from '#src/base/ports/transport.ts';

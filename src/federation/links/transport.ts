@@ -2,7 +2,7 @@
  * The Transport between clusters. It resolves a member's name to whichever of that cluster's nodes responds. A cluster
  * behind NAT cannot be dialled, so it dials out itself; when a stream to it is needed, it is asked to dial back.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { LinkKind, LinkListener, Transport, TransportLink } from '#src/base/ports/transport.ts';
@@ -115,14 +115,14 @@ export class InterClusterTransport implements Transport {
     const sinceMs = clock.monotonicMs();
     await pause(clock, YIELD_MS);
     if ((this.#acceptedMs.get(member) ?? -Infinity) >= sinceMs)
-      throw new Fault('NETWORK_UNREACHABLE', `${member} has dialed meanwhile`, 'later');
+      throw new KontikiError('NETWORK_UNREACHABLE', `${member} has dialed meanwhile`, 'later');
   }
 
   async #dial(member: string, { kind, back }: { kind: LinkKind; back?: number }): Promise<TransportLink> {
     const { transport, self, federationId, credentials, other } = this.#options;
     const known = other(member);
     if (known === undefined || known.isRemoved === true)
-      throw new Fault('NETWORK_UNREACHABLE', `the federation has no member ${member}`, 'later');
+      throw new KontikiError('NETWORK_UNREACHABLE', `the federation has no member ${member}`, 'later');
     const errors: string[] = [];
     for (const address of known.addresses) {
       try {
@@ -142,7 +142,7 @@ export class InterClusterTransport implements Transport {
       }
     }
     const why = errors.length === 0 ? 'it has reported no address' : errors.join('; ');
-    throw new Fault('NETWORK_UNREACHABLE', `cluster ${known.cluster} was not reached: ${why}`, 'later');
+    throw new KontikiError('NETWORK_UNREACHABLE', `cluster ${known.cluster} was not reached: ${why}`, 'later');
   }
 
   #askToDial(member: string): Promise<TransportLink> {
@@ -151,7 +151,7 @@ export class InterClusterTransport implements Transport {
     return new Promise((resolve, reject) => {
       const fail = (why: string): void => {
         if (this.#awaited.delete(back))
-          reject(new Fault('NETWORK_UNREACHABLE', `${member} cannot be dialed, and ${why}`, 'later'));
+          reject(new KontikiError('NETWORK_UNREACHABLE', `${member} cannot be dialed, and ${why}`, 'later'));
       };
       const timer = clock.after(DIAL_BACK_MS, () => fail('did not dial when it was asked to'));
       this.#awaited.set(back, { member, resolve, timer });

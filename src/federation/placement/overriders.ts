@@ -1,7 +1,7 @@
 /** The seven kinds of overrider with which an override changes an object. They apply in the order of `STEPS`. */
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { applyImageOverride, type ImageOverrider } from './image-overrider.ts';
 import { patchYaml } from './yaml-patch.ts';
 
@@ -77,7 +77,7 @@ export function applyOverriders<T extends KubeObject>(
     } catch (error) {
       const { kind, metadata } = object;
       const message = `${policy}, ${field}, cannot change ${kind} ${metadata?.name}: ${errorMessageOf(error)}`;
-      throw new Fault('FEDERATION_OVERRIDE', message, 'never', error);
+      throw new KontikiError('FEDERATION_OVERRIDE', message, 'never', error);
     }
   }
   return copy as T;

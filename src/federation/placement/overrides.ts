@@ -22,7 +22,8 @@ export interface OverridePolicy extends KubeObject {
 /**
  * Builds an object's copy for one cluster, without changing the object. All matching override policies apply:
  * cluster-wide policies first, and less specific before more specific, so the most specific policy in the object's
- * namespace wins. Faults: FEDERATION_OVERRIDE, naming the policy and the field.
+ * namespace wins.
+ * @throws FEDERATION_OVERRIDE, naming the policy and the field.
  */
 export function applyOverridePolicies<T extends KubeObject>(
   object: T,

@@ -13,7 +13,7 @@ import { connect as connectTcp, createServer as createTcpServer, type Server, ty
 import { pipeline } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type {
   ImportedServiceRelayPort,
   MessageFromRelay,

@@ -6,7 +6,7 @@ import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { MessageFromRelay, MessageToRelay, RelayRoutingTable } from './relay-table.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { FederationLinkCredentials } from '#src/federation/links/credentials.ts';

@@ -21,7 +21,7 @@ import type { ClusterRoleBinding, RoleBinding, SubjectAccessReview } from '#src/
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import {

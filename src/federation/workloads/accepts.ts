@@ -19,7 +19,7 @@ import {
   remoteUserName,
   remoteUsersGroupName,
 } from '#src/federation/identities.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import {
   FEDERATION_CLUSTER_ROLE_BINDINGS,
   FEDERATION_ROLE_BINDINGS,
@@ -60,7 +60,7 @@ export interface FederationGrant {
   from?: string;
 }
 
-const bad = (message: string): Fault => new Fault('FEDERATION_REQUEST', message, 'never');
+const bad = (message: string): KontikiError => new KontikiError('FEDERATION_REQUEST', message, 'never');
 
 function parse({ client }: LocalClusterWriter, body: unknown, federation: Federation): GrantRequest {
   const given = (body ?? {}) as Record<string, unknown>;
@@ -186,7 +186,7 @@ async function acceptNewCertificate(
 function certificateFor(federation: Federation, cluster: string): string {
   const certificate = federation.certificateOf?.(cluster);
   if (certificate !== undefined) return certificate;
-  throw new Fault('FEDERATION_REQUEST', `cluster ${cluster} is not known well enough yet; try again`, 'later');
+  throw new KontikiError('FEDERATION_REQUEST', `cluster ${cluster} is not known well enough yet; try again`, 'later');
 }
 
 /** Lists the grants to other clusters. It reads all bindings, including hand-written ones. */

@@ -16,7 +16,7 @@ import { toPropagatedForm } from './sent-form.ts';
 /** The annotation that marks a copy to be kept when the original object is deleted. */
 export const KEEP_PROPAGATED_COPY_ANNOTATION = 'kontiki/keep';
 
-/** The desired object in this cluster, without the federation's labels and annotations. Faults: FEDERATION_OVERRIDE. */
+/** The desired object in this cluster, without the federation's labels and annotations. @throws FEDERATION_OVERRIDE. */
 function formFor(
   record: PropagatedObjectRecord,
   placement: ClusterPlacementRecord,

@@ -11,7 +11,7 @@ import {
   OWNER_CLUSTER_LABEL,
   PROPAGATED_EDITS_ANNOTATION,
 } from '#src/api/well-known.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { propagatedCopyHealth } from '../placement/health.ts';
@@ -185,7 +185,7 @@ function planCopy(
     const wanted = { ...copy, metadata: { ...copy.metadata, annotations } };
     return { step: { type: 'apply', key, copy: wanted, takesOver, over: takesOver ? undefined : object } };
   } catch (error) {
-    if (isFault(error) && error.code === 'FEDERATION_OVERRIDE') return refusal(error.message);
+    if (isKontikiError(error) && error.code === 'FEDERATION_OVERRIDE') return refusal(error.message);
     throw error;
   }
 }

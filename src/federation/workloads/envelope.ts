@@ -12,7 +12,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';

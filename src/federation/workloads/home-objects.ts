@@ -5,7 +5,7 @@ import { EDITABLE_PROPAGATED_KINDS } from '#src/api/copy-changes.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { runInTimeSlices } from '#src/base/slices.ts';
 import { type ClusterName, FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import { confirmsOwnObjectRecord, OWNER_CLUSTER_CONFIRM_PATH } from './acceptance.ts';
@@ -68,7 +68,7 @@ export class FederatedObjectPublisher {
 
   #confirm(from: ClusterName, asked: unknown): { isMine: boolean; signs: boolean } {
     const { signs, known } = this.#context.envelope;
-    if (signs === undefined) throw new Fault('FEDERATION_NOT_RUNNING', 'this cluster has a new leader', 'later');
+    if (signs === undefined) throw new KontikiError('FEDERATION_NOT_RUNNING', 'this cluster has a new leader', 'later');
     const { object } = (asked ?? {}) as { object?: KubeObject };
     const key = object === undefined ? '' : propagatedObjectKeyOf(object);
     // A Secret's content is confirmed only to clusters that may read it, because other clusters could use the response

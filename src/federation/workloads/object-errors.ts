@@ -3,7 +3,7 @@
  * not block other objects.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -63,6 +63,6 @@ export class PropagationErrors {
   isOfOne(error: unknown): boolean {
     if (this.#isOver || !this.#isLeading()) return false;
     if (isApiError(error)) return error.status !== 503 && error.status !== 504;
-    return !isFault(error) || error.retry === 'never';
+    return !isKontikiError(error) || error.retry === 'never';
   }
 }

@@ -4,7 +4,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { FEDERATION_LOCAL_SHARE_ANNOTATION, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { runInTimeSlices } from '#src/base/slices.ts';
@@ -521,7 +521,7 @@ function copyOrNone(...[record, placement, self]: Parameters<typeof buildCopyFor
   try {
     return buildCopyForCluster(record, placement, self);
   } catch (error) {
-    if (isFault(error, 'FEDERATION_OVERRIDE')) return undefined;
+    if (isKontikiError(error, 'FEDERATION_OVERRIDE')) return undefined;
     throw error;
   }
 }

@@ -2,7 +2,7 @@
  * Collects a reconciliation round's writes to the shared state, and sends them in a few batches. A write that conflicts
  * is left to the next round.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { CLUSTER_RECORD_DEADLINE_MS, putClusterRecord } from '#src/cluster/record-data.ts';
@@ -55,14 +55,14 @@ export class FederationStateWriter {
     try {
       return this.#view.getAt(key, this.#revision) !== undefined;
     } catch (error) {
-      if (isFault(error, 'STORE_COMPACTED')) return true;
+      if (isKontikiError(error, 'STORE_COMPACTED')) return true;
       throw error;
     }
   }
 
   /**
-   * Sends the writes, and returns true if all succeeded. Faults: those of the proposer; one oversized record does not
-   * block the others.
+   * Sends the writes, and returns true if all succeeded.
+   * @throws those of the proposer; one oversized record does not block the others.
    */
   async send(): Promise<boolean> {
     let isWhole = !this.#hasConflict;
@@ -72,7 +72,7 @@ export class FederationStateWriter {
         const results = await this.#federation.proposer.propose(batch, { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
         isWhole &&= results.every(({ ok }) => ok);
       } catch (error) {
-        if (batch.length > 1 || !isFault(error, 'REPLICA_TOO_LARGE')) throw error;
+        if (batch.length > 1 || !isKontikiError(error, 'REPLICA_TOO_LARGE')) throw error;
         tooLarge = error;
       }
     }

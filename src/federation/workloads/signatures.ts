@@ -2,7 +2,7 @@
  * Cryptography with the key that a cluster joined with: signing statements, and deriving a secret shared with one other
  * cluster. Both use the certificates that this cluster has pinned, so neither depends on the federation's leader.
  */
-import { assert, isFault } from '#src/base/fault.ts';
+import { assert, isKontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { clusterAuthorId, type ClusterAuthorId } from '#src/federation/identities.ts';
@@ -79,7 +79,7 @@ export class ClusterSignatures {
     try {
       pinned.shared ??= this.#crypto.agree(this.#privateKeyPem, pinned.certificatePem);
     } catch (error) {
-      if (isFault(error, 'CERTIFICATE_INVALID')) return undefined;
+      if (isKontikiError(error, 'CERTIFICATE_INVALID')) return undefined;
       throw error;
     }
     return this.#crypto.sha256(Uint8Array.of(...pinned.shared, ...this.#bytesOf(statement)));

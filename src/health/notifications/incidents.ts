@@ -6,7 +6,7 @@
  * site worked, as with a rollout that is stuck, and it may outlast the outage. While a site is down, what leads to it is
  * held back, so that one failure is still one message.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { IssueObjectName, SiteRule } from '../answers/answers.ts';
 import { issueObjectKeyOf } from '../why/diagnosis.ts';
 

@@ -4,7 +4,7 @@
  * Owns: when to survey, the heartbeat, and the stored history. The telemetry process delivers and retries.
  * Read next: findings.ts, incidents.ts (one message for one cause), audience.ts, ../../../telemetry/notify/services/outbox.ts.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -74,7 +74,7 @@ export interface NotificationWatchOptions {
   survey: () => Promise<Survey>;
 }
 
-/** Sends a test message, or a heartbeat. Returns the reason of a failure. Faults: those of the telemetry process. */
+/** Sends a test message, or a heartbeat. Returns the reason of a failure. @throws those of the telemetry process. */
 export async function testReceiver(
   ask: TelemetryRequester,
   receiver: NotificationReceiver,
@@ -161,7 +161,8 @@ export function createNotificationWatch(options: NotificationWatchOptions): Noti
   ): Promise<string[]> {
     const update = outboxUpdateOf(outbox, state, { ...settings, ...changes }, options);
     const report = await ask('notify.update', update, { timeoutMs: UPDATE_MS_MAX });
-    if (!isOutboxReport(report)) throw new Fault('TELEMETRY_BAD_ANSWER', 'the log of messages is not valid', 'never');
+    if (!isOutboxReport(report))
+      throw new KontikiError('TELEMETRY_BAD_ANSWER', 'the log of messages is not valid', 'never');
     state.logs = (report as OutboxReport).logs;
     return (report as OutboxReport).unsent;
   }

@@ -5,7 +5,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { SECRETS } from '#src/api/resources.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import {
   boundedListCheck,
   boundedMapCheck,
@@ -81,7 +81,7 @@ function settingsIn(secret: Secret | undefined): NotificationSettings {
     return validateNotificationSettings(valueIn(secret, SETTINGS));
   } catch (error) {
     const place = `${SETTINGS.key} of the Secret ${SETTINGS.name} in ${namespace}`;
-    throw new Fault('NOTIFY_SETTINGS', `correct or delete ${place}: ${errorMessageOf(error)}`, 'never', error);
+    throw new KontikiError('NOTIFY_SETTINGS', `correct or delete ${place}: ${errorMessageOf(error)}`, 'never', error);
   }
 }
 
@@ -92,12 +92,12 @@ export class NotificationStore {
     this.#client = client;
   }
 
-  /** With `isLocal`, it reads this node's own state, which needs no leader. Faults: NOTIFY_SETTINGS; ApiError. */
+  /** With `isLocal`, it reads this node's own state, which needs no leader. @throws NOTIFY_SETTINGS; ApiError. */
   async settings({ isLocal }: { isLocal: boolean }): Promise<NotificationSettings> {
     return settingsIn(await this.#get(SETTINGS, isLocal));
   }
 
-  /** Faults: those of `settings` and of `change`. */
+  /** @throws those of `settings` and of `change`. */
   async changeSettings(change: (now: NotificationSettings) => NotificationSettings): Promise<void> {
     await this.#write(SETTINGS, (secret) => validateNotificationSettings(change(settingsIn(secret))));
   }

@@ -5,7 +5,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodActive, podReadySinceMs } from '#src/api/pod-state.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { IssueEvidence, SiteRule } from '../answers/answers.ts';
 import type { SiteEvidence } from '../answers/site-verdicts.ts';
 import {

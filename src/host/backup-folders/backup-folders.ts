@@ -17,7 +17,7 @@ import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { BackupFolderDisk } from '#src/backups/places/directory-target.ts';
 import { onChildProcessExit } from '#src/base/child-process.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { PendingCalls } from '#src/base/pending-calls.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { DiskFile } from '#src/base/ports/disk.ts';
@@ -120,13 +120,13 @@ export class BackupFolders {
     if (running !== undefined) return running;
     this.#mounts = undefined;
     const hung = own.filter(({ hangsOnCurrentMount }) => hangsOnCurrentMount);
-    if (hung.length >= KILLED_PER_MOUNT_MAX) throw silentFault(`${folder} still does not answer earlier calls`);
+    if (hung.length >= KILLED_PER_MOUNT_MAX) throw silentError(`${folder} still does not answer earlier calls`);
     // A search for backups near a wrong path opens many folders, one after the other.
     if (this.#processes.size >= PROCESSES_MAX / 2) for (const one of this.#processes) one.endIfIdle(0);
     const busy = [...this.#processes].filter(({ endedWhy, hasHung }) => endedWhy === undefined || hasHung);
     if (busy.length >= PROCESSES_MAX) {
       const folders = [...new Set(busy.map((one) => one.folder))].join(', ');
-      throw silentFault(
+      throw silentError(
         `${folder} is not opened while ${busy.length} processes wait for other folders or earlier mounts: ${folders}`,
       );
     }
@@ -164,7 +164,7 @@ export class BackupFolders {
   }
 }
 
-const silentFault = (message: string): Fault => new Fault('BACKUP_PLACE_SILENT', message, 'later');
+const silentError = (message: string): KontikiError => new KontikiError('BACKUP_PLACE_SILENT', message, 'later');
 
 class FolderProcess {
   readonly folder: string;
@@ -228,7 +228,7 @@ class FolderProcess {
     bytes?: Uint8Array,
   ): Promise<Awaited<ReturnType<FolderMethods[M]>>> {
     const { clock, limitsMs } = this.#options;
-    if (this.endedWhy !== undefined) throw silentFault(this.endedWhy);
+    if (this.endedWhy !== undefined) throw silentError(this.endedWhy);
     const result = await this.#calls.call((id) => {
       const limitMs = TRANSFERS.has(method) ? limitsMs.transfer : limitsMs.lookup;
       // A failure to send means that the child has ended, which its exit reports.
@@ -291,7 +291,7 @@ class FolderProcess {
     this.#waiting.delete(answer.id);
     const { id, fault } = answer;
     if (fault === undefined) this.#calls.resolve(id, answer.result);
-    else this.#calls.reject(id, new Fault(fault.code, fault.message, fault.retry));
+    else this.#calls.reject(id, new KontikiError(fault.code, fault.message, fault.retry));
   }
 
   #end(why: string): void {
@@ -301,6 +301,6 @@ class FolderProcess {
     // The callers may free their bytes once their calls have failed, so no write may still point at them.
     this.#data?.destroy();
     this.#waiting.clear();
-    this.#calls.rejectAll(silentFault(why));
+    this.#calls.rejectAll(silentError(why));
   }
 }

@@ -4,7 +4,7 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { putBackupFile } from '#src/backups/places/directory-target.ts';
 import { PLACE_CALLS_AT_ONCE } from '#src/backups/places/target.ts';
-import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { freeBuffer } from '#src/base/free-buffer.ts';
 import { mapAhead } from '#src/base/map-ahead.ts';
 import type { DiskFile } from '#src/base/ports/disk.ts';
@@ -29,7 +29,7 @@ export interface FolderCall {
 export interface FolderAnswer {
   id: number;
   result?: unknown;
-  fault?: Pick<Fault, 'code' | 'message' | 'retry'>;
+  fault?: Pick<KontikiError, 'code' | 'message' | 'retry'>;
 }
 
 /** The child also says that the call with an id has advanced, and where the links in the folder's path lead. */
@@ -64,7 +64,7 @@ export function serveBackupFolder(): void {
       });
       return { id, result: await (methods[method] as (...all: unknown[]) => Promise<unknown>)(...args) };
     } catch (error) {
-      const { code, retry } = isFault(error) ? error : ({ code: 'BACKUP_FOLDER', retry: 'later' } as const);
+      const { code, retry } = isKontikiError(error) ? error : ({ code: 'BACKUP_FOLDER', retry: 'later' } as const);
       return { id, fault: { code, retry, message: errorMessageOf(error) } };
     }
   };
@@ -93,7 +93,7 @@ async function measureFiles(root: string, paths: string[], advanced: () => void)
       const { code } = error as NodeJS.ErrnoException;
       if (code === 'ENOENT') return undefined;
       const message = `could not measure a file of the backups: ${errorMessageOf(error)}`;
-      throw new Fault(code === 'EACCES' ? 'DISK_PERMISSION' : 'DISK_IO', message, 'never', error);
+      throw new KontikiError(code === 'EACCES' ? 'DISK_PERMISSION' : 'DISK_IO', message, 'never', error);
     }
   };
   const sizes: (number | undefined)[] = [];

@@ -1,5 +1,5 @@
 /** Checks the container engine that a node uses or would use, from what the engine reports about itself. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { HOST_FILE_ACCESS, WITHOUT_ENGINE } from '#src/base/process-runtime.ts';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { keptProcessConfinement, keptRuntimeKind } from '#src/drivers/runtime.ts';

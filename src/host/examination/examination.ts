@@ -5,7 +5,7 @@
  * Read next: network.ts.
  */
 import { readFileSync } from 'node:fs';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
 import { missingHere } from '#src/volumes/process/devices/device.ts';

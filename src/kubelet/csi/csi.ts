@@ -3,7 +3,7 @@
  * driver's controller, the leader makes the controller calls through this node.
  * Read next: drivers.ts, volumes.ts, actors/controllers/csi/ for the leader's side.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -56,7 +56,7 @@ export function createKubeletCsiManager(options: {
     const wrong = findInvalidField(payload, CALL);
     const { driver, method, request } = payload as { driver: string; method: string; request: object };
     if (wrong !== undefined || !CONTROLLER_CALLS.has(method))
-      throw new Fault('KUBELET_CSI', `a driver is not asked for ${method}`, 'never');
+      throw new KontikiError('KUBELET_CSI', `a driver is not asked for ${method}`, 'never');
     return await drivers.driver(driver).call(`csi.v1.Controller/${method}`, request, CSI_CALL_TIMEOUT_MS);
   });
   return {
@@ -68,7 +68,8 @@ export function createKubeletCsiManager(options: {
         async register(plugin) {
           if (plugin.type === 'CSIPlugin') await drivers.register(plugin);
           else if (DEVICES.has(plugin.type)) await devices.register(plugin);
-          else throw new Fault('KUBELET_PLUGIN', `plug-ins of the type ${plugin.type} are not used here`, 'never');
+          else
+            throw new KontikiError('KUBELET_PLUGIN', `plug-ins of the type ${plugin.type} are not used here`, 'never');
         },
         gone: (plugin) => (DEVICES.has(plugin.type) ? devices : drivers).gone(plugin),
       });

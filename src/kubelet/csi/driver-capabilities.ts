@@ -4,7 +4,7 @@ import type { CSINodeDriver } from '#src/api/objects/storage.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { validateLabels } from '#src/api/validation/metadata.ts';
 import { checkValueRules } from '#src/api/validation/fields/walk.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 
 export interface CsiNodeDriverClient {
@@ -49,12 +49,12 @@ export interface RegisteredCsiDriver extends CsiNodeDriverClient {
   readonly abilities: readonly CsiControllerCapability[];
 }
 
-/** Queries a driver's node information and capabilities. Faults: KUBELET_PLUGIN if the response is unusable. */
+/** Queries a driver's node information and capabilities. @throws KUBELET_PLUGIN if the response is unusable. */
 export async function queryCsiDriver(plugins: Plugins, plugin: PluginInfo): Promise<RegisteredCsiDriver> {
   const call = callerOf(plugins, plugin);
   const query = async <T>(method: string): Promise<T> => (await call(`csi.v1.${method}`, {}, ASK_MS)) as T;
   const node = await query<NodeInfo>('Node/NodeGetInfo');
-  if (!node.nodeId) throw new Fault('KUBELET_PLUGIN', `${plugin.name} gives no node id (NodeGetInfo)`, 'later');
+  if (!node.nodeId) throw new KontikiError('KUBELET_PLUGIN', `${plugin.name} gives no node id (NodeGetInfo)`, 'later');
   const rpcs = typesOf(await query<Capabilities>('Node/NodeGetCapabilities'));
   const { capabilities } = await query<{ capabilities: { service: { type: number } | null }[] }>(
     'Identity/GetPluginCapabilities',
@@ -93,7 +93,11 @@ function callerOf(plugins: Plugins, plugin: PluginInfo): CsiNodeDriverClient['ca
   let open = 0;
   return async (method, request, timeoutMs, signal) => {
     if (open >= CALLS_MAX)
-      throw new Fault('PLUGIN_UNAVAILABLE', `${plugin.name} has not answered ${open} calls; it may hang`, 'later');
+      throw new KontikiError(
+        'PLUGIN_UNAVAILABLE',
+        `${plugin.name} has not answered ${open} calls; it may hang`,
+        'later',
+      );
     open += 1;
     try {
       return await plugins.call(plugin, method, request, timeoutMs, signal);
@@ -113,7 +117,7 @@ function refuseNonsense(shown: CSINodeDriver, topology: Record<string, string>):
   checkValueRules(causes, 'always', { kind: { kind: 'CSINode', typeName: 'io.k8s.api.storage.v1.CSINode' }, object });
   validateLabels(causes, 'accessibleTopology', topology);
   const [first] = causes.list;
-  if (first !== undefined) throw new Fault('KUBELET_PLUGIN', `${first.field}: ${first.message}`, 'later');
+  if (first !== undefined) throw new KontikiError('KUBELET_PLUGIN', `${first.field}: ${first.message}`, 'later');
 }
 
 interface NodeInfo {

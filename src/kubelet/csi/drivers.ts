@@ -1,5 +1,5 @@
 /** Tracks the CSI drivers of this node as they register, and publishes them in its CSINode. */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -13,7 +13,7 @@ const RETRY_MS = 5_000;
 const RETURN_MS = 60_000;
 
 export interface CsiDriverRegistry {
-  /** Finds a registered driver. Faults: KUBELET_VOLUME if there is none. */
+  /** Finds a registered driver. @throws KUBELET_VOLUME if there is none. */
   driver(name: string): CsiNodeDriverClient;
   register(plugin: PluginInfo): Promise<void>;
   gone(plugin: PluginInfo): void;
@@ -65,11 +65,11 @@ export function createCsiDriverRegistry(options: {
       const found = drivers.get(name);
       if (found !== undefined) return found;
       const why = `driver name ${name} not found in the list of registered CSI drivers of ${nodeName}`;
-      throw new Fault('KUBELET_VOLUME', why, 'later');
+      throw new KontikiError('KUBELET_VOLUME', why, 'later');
     },
     async register(plugin) {
       if (!plugin.versions.some((version) => /^v?1\./.test(version)))
-        throw new Fault('KUBELET_PLUGIN', `CSI 1.x is spoken here, not ${plugin.versions.join(', ')}`, 'never');
+        throw new KontikiError('KUBELET_PLUGIN', `CSI 1.x is spoken here, not ${plugin.versions.join(', ')}`, 'never');
       drivers.set(plugin.name, await queryCsiDriver(plugins, plugin));
       showing.soon();
     },

@@ -4,7 +4,7 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { CSIDriver, PersistentVolume, SecretReference, VolumeAttachment } from '#src/api/objects/storage.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import type { CsiVolume, ExpandedCsiVolume } from './mount-calls.ts';
 
@@ -17,8 +17,8 @@ export interface CsiObjectLookup {
 }
 
 /**
- * Describes a PersistentVolume for its driver. Faults: KUBELET_VOLUME while it is not attached, or if a Secret is
- * missing.
+ * Describes a PersistentVolume for its driver.
+ * @throws KUBELET_VOLUME while it is not attached, or if a Secret is missing.
  */
 export async function csiVolumeOf(
   volume: PersistentVolume,
@@ -26,7 +26,8 @@ export async function csiVolumeOf(
 ): Promise<CsiVolume> {
   const { csi } = volume.spec ?? {};
   const name = volume.metadata.name ?? '';
-  if (csi === undefined) throw new Fault('KUBELET_VOLUME', `persistentvolume "${name}" is of no CSI driver`, 'never');
+  if (csi === undefined)
+    throw new KontikiError('KUBELET_VOLUME', `persistentvolume "${name}" is of no CSI driver`, 'never');
   const driver = await references.csiDriver(csi.driver);
   let publishContext: Record<string, string> = {};
   if (driver?.spec.attachRequired !== false) {
@@ -35,7 +36,7 @@ export async function csiVolumeOf(
     // An attachment that is being deleted reports `attached` until the very end.
     if (status?.attached !== true || metadata?.deletionTimestamp !== undefined) {
       const why = status?.attachError?.message;
-      throw new Fault(
+      throw new KontikiError(
         'KUBELET_VOLUME',
         `persistentvolume "${name}" is not attached to this node yet${why === undefined ? '' : `: ${why}`}`,
         'later',
@@ -60,7 +61,7 @@ export async function csiVolumeOf(
   };
 }
 
-/** Describes an expanded volume whose file system must be resized. Faults: KUBELET_VOLUME if its Secret is missing. */
+/** Describes an expanded volume whose file system must be resized. @throws KUBELET_VOLUME if its Secret is missing. */
 export async function expandedCsiVolumeOf(
   volume: PersistentVolume,
   pod: Pod,
@@ -83,7 +84,7 @@ export async function inlineCsiVolumeOf(
   if (csi === undefined) return undefined;
   const driver = await references.csiDriver(csi.driver);
   if (driver?.spec.volumeLifecycleModes?.includes('Ephemeral') !== true)
-    throw new Fault('KUBELET_VOLUME', `volume mode "Ephemeral" not supported by driver ${csi.driver}`, 'later');
+    throw new KontikiError('KUBELET_VOLUME', `volume mode "Ephemeral" not supported by driver ${csi.driver}`, 'later');
   const { uid = '', namespace = '' } = pod.metadata;
   const ref = csi.nodePublishSecretRef?.name;
   const capability: VolumeCapability = { mount: { fsType: csi.fsType ?? '', mountFlags: [] }, accessMode: { mode: 1 } };
@@ -134,7 +135,7 @@ async function secretData(
   if (ref?.name === undefined) return {};
   const secret = await references.secretIn(ref.namespace ?? '', ref.name);
   if (secret === undefined)
-    throw new Fault('KUBELET_VOLUME', `secret "${ref.namespace}/${ref.name}" of the volume not found`, 'later');
+    throw new KontikiError('KUBELET_VOLUME', `secret "${ref.namespace}/${ref.name}" of the volume not found`, 'later');
   const text = (value: string): string => new TextDecoder().decode(Uint8Array.fromBase64(value));
   return Object.fromEntries(Object.entries(secret.data ?? {}).map(([key, value]) => [key, text(value)]));
 }

@@ -4,7 +4,7 @@
  */
 import { csiVolumeInUseName, isSinglePodCapability } from '#src/api/csi-volumes.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
@@ -52,8 +52,8 @@ export interface CsiVolumes {
   /** The identity of the file system that was mounted at the path when a container last started. */
   notedAt(hostPath: string): string | undefined;
   /**
-   * Confirms the mount before a container starts, and returns the file system's identity. Faults: KUBELET_VOLUME if
-   * there is none, PLUGIN_*.
+   * Confirms the mount before a container starts, and returns the file system's identity.
+   * @throws KUBELET_VOLUME if there is none, PLUGIN_*.
    */
   confirm(hostPath: string): Promise<string>;
   /** Unmounts all volumes of a Pod. */
@@ -121,7 +121,8 @@ export function createCsiVolumes(options: {
     if (note?.driver === REPLICATED_VOLUME_DRIVER)
       await drivers.driver(REPLICATED_VOLUME_DRIVER).call('csi.v1.Node/NodeGetInfo', {}, CSI_LIVENESS_TIMEOUT_MS);
     const fileSystem = note && fileSystemOf(note);
-    if (note === undefined || fileSystem === undefined) throw new Fault('KUBELET_VOLUME', 'it is not mounted', 'later');
+    if (note === undefined || fileSystem === undefined)
+      throw new KontikiError('KUBELET_VOLUME', 'it is not mounted', 'later');
     if (note.fileSystem !== fileSystem)
       await inSequence(keyOf(note), async () => {
         note.fileSystem = fileSystem;
@@ -138,7 +139,7 @@ export function createCsiVolumes(options: {
     // has terminated.
     if (isSinglePodCapability(volume.capability) && isTaken) {
       const why = 'volume uses the ReadWriteOncePod access mode and is already in use by another pod';
-      throw new Fault('KUBELET_VOLUME', why, 'later');
+      throw new KontikiError('KUBELET_VOLUME', why, 'later');
     }
     const at = { note, driver, folder };
     note.fileSystem = notes.get(idOf(note))?.fileSystem;

@@ -5,7 +5,7 @@
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import type { PluginFolder, PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
@@ -42,8 +42,8 @@ export interface GrantedDevices extends Pick<ContainerSpec, 'env' | 'mounts'> {
 export interface DeviceAllocations {
   list: () => DeviceAllocation[];
   /**
-   * Allocates a container's devices each time it is created. Undefined if it requests no plug-in resource. Faults:
-   * KUBELET_DEVICES.
+   * Allocates a container's devices each time it is created. Undefined if it requests no plug-in resource.
+   * @throws KUBELET_DEVICES.
    */
   grant(pod: Pod, container: Container): Promise<GrantedDevices | undefined>;
   release(podUid: string): Promise<void>;
@@ -85,7 +85,7 @@ export function createDeviceAllocations(options: {
   ) => {
     const { plugin, name } = resource;
     const wait = (why: string): never => {
-      throw new Fault('KUBELET_DEVICES', why, 'later');
+      throw new KontikiError('KUBELET_DEVICES', why, 'later');
     };
     if (plugin === undefined)
       return wait(`the plug-in of ${name} is not registered on this node: the Pod waits for it`);

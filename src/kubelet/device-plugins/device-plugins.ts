@@ -5,7 +5,7 @@
  * Read next: registry.ts.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';

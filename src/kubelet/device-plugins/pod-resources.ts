@@ -1,6 +1,6 @@
 /** Reports to device monitors (DCGM exporter, Multus, …) which container of which Pod has which device. */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { DeviceAllocation } from './allocations.ts';
 import type { DevicePluginResource } from './registry.ts';
 
@@ -53,7 +53,7 @@ export function createPodResourcesService(from: {
       const { podName, podNamespace } = request as Record<'podName' | 'podNamespace', string>;
       const pod = from.pods().find(({ metadata }) => metadata.name === podName && metadata.namespace === podNamespace);
       if (pod === undefined)
-        throw new Fault('KUBELET_PLUGIN', `pod ${podName} in namespace ${podNamespace} not found`, 'never');
+        throw new KontikiError('KUBELET_PLUGIN', `pod ${podName} in namespace ${podNamespace} not found`, 'never');
       return await Promise.resolve({ podResources: resourcesOf(pod) });
     },
   };

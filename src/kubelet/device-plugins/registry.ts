@@ -5,7 +5,7 @@
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const REFUSED: ExpiringProblemKind = {
@@ -43,7 +43,7 @@ export interface DevicePluginResource {
 }
 
 export interface DevicePluginRegistry {
-  /** Handles a plug-in's `Register` call. Faults: KUBELET_PLUGIN. */
+  /** Handles a plug-in's `Register` call. @throws KUBELET_PLUGIN. */
   register(request: object): Promise<void>;
   /** Registers a plug-in that was discovered through its own socket. */
   registerFound: (plugin: PluginInfo) => Promise<void>;
@@ -97,7 +97,11 @@ export function createDevicePluginRegistry(options: {
   const take = (name: string, plugin: PluginInfo, given: Options | null): void => {
     const before = resources.get(name);
     if (before === undefined && resources.size >= RESOURCES_MAX)
-      throw new Fault('KUBELET_PLUGIN', `${RESOURCES_MAX} resources of plug-ins are the limit of a node`, 'never');
+      throw new KontikiError(
+        'KUBELET_PLUGIN',
+        `${RESOURCES_MAX} resources of plug-ins are the limit of a node`,
+        'never',
+      );
     before?.end();
     before?.timer?.cancel();
     const resource: Kept = {
@@ -133,7 +137,7 @@ export function createDevicePluginRegistry(options: {
       const why = objectionTo(request as Registration);
       if (why !== undefined) {
         log.warn('refused the registration of a device plug-in', { resource: name, error: why }, REFUSED);
-        throw new Fault('KUBELET_PLUGIN', why, 'never');
+        throw new KontikiError('KUBELET_PLUGIN', why, 'never');
       }
       const path = plugins.folder.hostPath(`device-plugins/${endpoint}`);
       take(name, { type: 'DevicePlugin', name, endpoint: path, versions: [version] }, given);
@@ -141,9 +145,17 @@ export function createDevicePluginRegistry(options: {
     },
     async registerFound(plugin) {
       if (!plugin.versions.includes(VERSION))
-        throw new Fault('KUBELET_PLUGIN', `${VERSION} is spoken here, not ${plugin.versions.join(', ')}`, 'never');
+        throw new KontikiError(
+          'KUBELET_PLUGIN',
+          `${VERSION} is spoken here, not ${plugin.versions.join(', ')}`,
+          'never',
+        );
       if (!RESOURCE.test(plugin.name))
-        throw new Fault('KUBELET_PLUGIN', `"${plugin.name}" is no name of the form vendor.example/device`, 'never');
+        throw new KontikiError(
+          'KUBELET_PLUGIN',
+          `"${plugin.name}" is no name of the form vendor.example/device`,
+          'never',
+        );
       const given = await plugins.call(plugin, `${DEVICE_PLUGIN_SERVICE}/GetDevicePluginOptions`, {}, 10_000);
       take(plugin.name, plugin, given);
     },

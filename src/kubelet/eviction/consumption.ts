@@ -1,5 +1,5 @@
 /** Measures how much a Pod uses of a resource that is low on its machine. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';

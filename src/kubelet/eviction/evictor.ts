@@ -4,7 +4,7 @@
  * Read next: urgent.ts (shortages that cannot wait for the next check).
  */
 import type { NodeCondition } from '#src/api/objects/node.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

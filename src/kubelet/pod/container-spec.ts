@@ -30,7 +30,7 @@ export interface ContainerSpecSources {
   target: string | undefined;
 }
 
-/** Builds the runtime's ContainerSpec. Faults: KUBELET_CONFIG (CreateContainerConfigError), KUBELET_VOLUME_UNUSABLE. */
+/** Builds the runtime's ContainerSpec. @throws KUBELET_CONFIG (CreateContainerConfigError), KUBELET_VOLUME_UNUSABLE. */
 export async function buildContainerSpec(
   sources: ContainerSpecSources,
   from: {

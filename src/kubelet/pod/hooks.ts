@@ -1,6 +1,6 @@
 /** Runs the postStart and preStop hooks of containers. */
 import type { LifecycleHandler } from '#src/api/objects/container.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import type { KubeletDependencies } from '../parts.ts';
@@ -31,13 +31,13 @@ export async function runLifecycleHook(
       command,
       timeoutMs: limitMs,
     });
-    if (isLate) throw new Fault('KUBELET_HOOK', `command '${command.join(' ')}' did not end in time`, 'never');
+    if (isLate) throw new KontikiError('KUBELET_HOOK', `command '${command.join(' ')}' did not end in time`, 'never');
     if (exitCode !== 0)
-      throw new Fault('KUBELET_HOOK', `command '${command.join(' ')}' exited with ${exitCode}`, 'never');
+      throw new KontikiError('KUBELET_HOOK', `command '${command.join(' ')}' exited with ${exitCode}`, 'never');
   } else if (hook.httpGet) {
     // As in Kubernetes, any response counts as success, even an error status.
     await kubelet.prober.probe({ ...httpTargetOf(hook.httpGet, options.podIp), isHook: true }, limitMs);
   } else {
-    throw new Fault('KUBELET_HOOK', 'a hook needs exec, httpGet or sleep', 'never');
+    throw new KontikiError('KUBELET_HOOK', 'a hook needs exec, httpGet or sleep', 'never');
   }
 }

@@ -3,7 +3,7 @@
  * of a container and while it runs, because a container keeps the file system that it started with, even if that has
  * failed and the volume was mounted again.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import type { PodSandbox } from './pod-sandbox.ts';
@@ -59,7 +59,7 @@ export class PodVolumeMountWatch {
     this.#startedOn.delete(tracked);
   }
 
-  /** Remounts missing volumes before a container starts. Faults: KUBELET_VOLUME_UNUSABLE if the container must not start. */
+  /** Remounts missing volumes before a container starts. @throws KUBELET_VOLUME_UNUSABLE if the container must not start. */
   async beforeStart(tracked: TrackedContainer): Promise<void> {
     const { csi } = this.#kubelet;
     if (csi === undefined) return;
@@ -73,7 +73,7 @@ export class PodVolumeMountWatch {
       try {
         found.set(name, await csi.confirm(path));
       } catch (error) {
-        throw new Fault(
+        throw new KontikiError(
           'KUBELET_VOLUME_UNUSABLE',
           `volume "${name}" cannot be used: ${errorMessageOf(error)}`,
           'later',

@@ -2,7 +2,7 @@
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { expandSubPathExpr } from '../spec/environment.ts';
 
@@ -16,7 +16,7 @@ const isWritten = (volume: Volume | undefined): boolean =>
 const isReadOnly = (volume: Volume | undefined): boolean =>
   volume?.persistentVolumeClaim?.readOnly === true || volume?.image !== undefined || isWritten(volume);
 
-/** The block volumes of a container, as devices. Faults: KUBELET_CONFIG, KUBELET_VOLUME_UNUSABLE. */
+/** The block volumes of a container, as devices. @throws KUBELET_CONFIG, KUBELET_VOLUME_UNUSABLE. */
 export function volumeDevicesOf(
   pod: Pod,
   container: Container,
@@ -25,13 +25,13 @@ export function volumeDevicesOf(
   return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
     const hostPath = volumes.get(name);
     if (hostPath === undefined)
-      throw new Fault('KUBELET_VOLUME_UNUSABLE', `volume "${name}" is not mounted yet`, 'later');
+      throw new KontikiError('KUBELET_VOLUME_UNUSABLE', `volume "${name}" is not mounted yet`, 'later');
     const isRead = isReadOnly(pod.spec?.volumes?.find((volume) => volume.name === name));
     return { hostPath, containerPath: devicePath, permissions: isRead ? 'r' : 'mrw' };
   });
 }
 
-/** The mounts of a container. `volumes` maps each volume to its path on this host. Faults: KUBELET_CONFIG, KUBELET_VOLUME_UNUSABLE. */
+/** The mounts of a container. `volumes` maps each volume to its path on this host. @throws KUBELET_CONFIG, KUBELET_VOLUME_UNUSABLE. */
 export function buildContainerMounts(
   pod: Pod,
   container: Container,
@@ -40,10 +40,14 @@ export function buildContainerMounts(
   return (container.volumeMounts ?? []).map((mount) => {
     const hostPath = volumes.get(mount.name);
     if (hostPath === undefined)
-      throw new Fault('KUBELET_VOLUME_UNUSABLE', `volume "${mount.name}" is not mounted yet`, 'later');
+      throw new KontikiError('KUBELET_VOLUME_UNUSABLE', `volume "${mount.name}" is not mounted yet`, 'later');
     const subPath = mount.subPathExpr ? expandSubPathExpr(mount.subPathExpr, env) : mount.subPath;
     if (subPath?.startsWith('/') || subPath?.split('/').includes('..'))
-      throw new Fault('KUBELET_CONFIG', `subPath "${subPath}" must be a path below the volume, without ".."`, 'later');
+      throw new KontikiError(
+        'KUBELET_CONFIG',
+        `subPath "${subPath}" must be a path below the volume, without ".."`,
+        'later',
+      );
     const propagation = mount.mountPropagation;
     const volume = pod.spec?.volumes?.find(({ name }) => name === mount.name);
     const recursion = mount.readOnly ? mount.recursiveReadOnly : undefined;

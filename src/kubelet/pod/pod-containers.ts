@@ -6,7 +6,7 @@ import type { ContainerIntent } from '#actors/container/container.ts';
 import { mayRestartContainer } from '#actors/container/outcome.ts';
 import type { Container, EphemeralContainer } from '#src/api/objects/container.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ContainerRuntimeListing } from '../runtime-view.ts';
 import { resolveContainer } from '../spec/resolve.ts';
 import { mayStopContainerNow } from './container-order.ts';

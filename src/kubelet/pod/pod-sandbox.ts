@@ -3,7 +3,7 @@ import { ipv6AddressFor } from '#src/api/dual-stack.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { NO_DRA_DEVICES, type DraDevicesByClaim } from '../devices.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import { lostSandboxes, type ContainerRuntimeListing } from '../runtime-view.ts';
@@ -141,7 +141,7 @@ export class PodSandbox {
         await part();
       } catch (error) {
         // The Pod has exited since the engine listed it. The next listing shows that, and it starts anew.
-        if (isFault(error, 'DATAPLANE_POD_GONE')) continue;
+        if (isKontikiError(error, 'DATAPLANE_POD_GONE')) continue;
         const { name } = this.#pod.pod.metadata;
         const what = 'network, volumes or devices after a node restart';
         log.warn(`failed to restore a running Pod's ${what}; the Pod keeps running`, {
@@ -256,7 +256,11 @@ export class PodSandbox {
       await this.#endEarlier();
       const refused = findUnsupportedPodField(pod, this.#kubelet.engine.containers);
       if (refused !== undefined)
-        throw new Fault(refused.startsWith('spec.volumes') ? 'KUBELET_VOLUME' : 'KUBELET_SANDBOX', refused, 'never');
+        throw new KontikiError(
+          refused.startsWith('spec.volumes') ? 'KUBELET_VOLUME' : 'KUBELET_SANDBOX',
+          refused,
+          'never',
+        );
       const podIp = pod.spec?.hostNetwork ? undefined : addresses.take(uid);
       const nameServer = await config.nameServer?.();
       const spec = buildSandboxSpec(pod, {
@@ -281,7 +285,7 @@ export class PodSandbox {
         anew: true,
         notOlderThan: isNew ? pod.metadata.resourceVersion : undefined,
       });
-      if (failure !== undefined) throw new Fault('KUBELET_VOLUME', failure, 'later');
+      if (failure !== undefined) throw new KontikiError('KUBELET_VOLUME', failure, 'later');
       const { notes = [], ...state } = await this.#kubelet.limitStarts(() => runtime.runSandbox(spec));
       this.#state = state;
       for (const note of notes) this.#pod.reports.event('Warning', 'Adjusted', note);
@@ -291,7 +295,7 @@ export class PodSandbox {
       return true;
     } catch (error) {
       if (this.#pod.closed) return false;
-      if (isFault(error, 'KUBELET_SYSCTL')) {
+      if (isKontikiError(error, 'KUBELET_SYSCTL')) {
         addresses.release(this.#pod.uid);
         this.#pod.ending.reject('SysctlForbidden', errorMessageOf(error));
         return false;
@@ -326,7 +330,7 @@ export class PodSandbox {
     if (!name) return undefined;
     const found = await this.#kubelet.runtimeClass(name);
     if (found) return found.handler;
-    throw new Fault(
+    throw new KontikiError(
       'KUBELET_SANDBOX',
       `failed to get sandbox runtime: runtimeclass.node.k8s.io "${name}" not found`,
       'later',
@@ -466,8 +470,8 @@ export class PodSandbox {
 
 /** The reason and message of the Event for a failure, in Kubernetes' wording. */
 function failureOf(error: unknown): [reason: string, message: string] {
-  if (isFault(error, 'KUBELET_VOLUME')) return ['FailedMount', errorMessageOf(error)];
-  if (isFault(error, 'KUBELET_DEVICES'))
+  if (isKontikiError(error, 'KUBELET_VOLUME')) return ['FailedMount', errorMessageOf(error)];
+  if (isKontikiError(error, 'KUBELET_DEVICES'))
     return ['FailedPrepareDynamicResources', `Failed to prepare dynamic resources: ${errorMessageOf(error)}`];
   return ['FailedCreatePodSandBox', `Failed to create pod sandbox: ${errorMessageOf(error)}`];
 }

@@ -2,7 +2,7 @@
  * Tracks the asynchronous work for one Pod. Cleanup waits for sandboxes and containers that are still being created,
  * because it would otherwise leak them.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 

@@ -19,7 +19,7 @@ import type { StateMachineSnapshot } from '#actors/container/plain-state.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ContainerRuntimeListing } from '../runtime-view.ts';
 import { planContainerSteps } from './container-order.ts';
 import { DEADLINE_EXCEEDED, type PodDeadlineWatch, watchPodDeadline } from './deadline.ts';

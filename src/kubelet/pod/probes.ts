@@ -3,7 +3,7 @@ import type { Probe } from '#src/api/objects/container.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { httpTargetOf, portNumberOf, type ResolvedContainer } from '../spec/resolve.ts';
 import { runContainerCommand } from './run-command.ts';
 
@@ -62,8 +62,8 @@ async function runExec(options: Options, command: string[], timeoutMs: number): 
     timeoutMs,
   });
   const asked = `"${command.join(' ')}" timed out after ${timeoutMs / 1000}s`;
-  if (isLate) throw new Fault('KUBELET_PROBE', `command timed out: ${asked}`, 'later');
-  if (exitCode !== 0) throw new Fault('KUBELET_PROBE', output.trim(), 'later');
+  if (isLate) throw new KontikiError('KUBELET_PROBE', `command timed out: ${asked}`, 'later');
+  if (exitCode !== 0) throw new KontikiError('KUBELET_PROBE', output.trim(), 'later');
 }
 
 /** Runs a probe once. Rejects if it fails, and returns a message if it succeeded with a warning. */
@@ -74,7 +74,7 @@ async function once(options: Options, probe: Probe): Promise<string | undefined>
   } else if (probe.httpGet) {
     const { status = 0, body = '' } = await options.prober.probe(httpTargetOf(probe.httpGet, options.podIp), timeoutMs);
     if (status < 200 || status >= 400)
-      throw new Fault('KUBELET_PROBE', `HTTP probe failed with statuscode: ${status}`, 'later');
+      throw new KontikiError('KUBELET_PROBE', `HTTP probe failed with statuscode: ${status}`, 'later');
     if (status >= 300) return `Probe terminated redirects, Response body: ${body}`;
   } else if (probe.tcpSocket) {
     await options.prober.probe(
@@ -89,14 +89,14 @@ async function once(options: Options, probe: Probe): Promise<string | undefined>
     const { port, service = '' } = probe.grpc;
     await options.prober.probe({ type: 'grpc', host: options.podIp, port, service }, timeoutMs);
   } else {
-    throw new Fault('KUBELET_PROBE', 'this kind of probe is not supported here', 'never');
+    throw new KontikiError('KUBELET_PROBE', 'this kind of probe is not supported here', 'never');
   }
   return undefined;
 }
 
 /** Whether a probe failed because the engine is down. That says nothing about the container, which may be healthy. */
 async function isEngineDown({ runtime }: Options, error: unknown): Promise<boolean> {
-  if (!isFault(error, 'RUNTIME_UNAVAILABLE')) return false;
+  if (!isKontikiError(error, 'RUNTIME_UNAVAILABLE')) return false;
   return await runtime.ping(ENGINE_MS).then(
     () => false,
     () => true,
@@ -108,8 +108,8 @@ async function isEngineDown({ runtime }: Options, error: unknown): Promise<boole
  * Kubernetes, that counts as neither success nor failure.
  */
 const isImpossible = (error: unknown): boolean =>
-  (isFault(error, 'KUBELET_PROBE') && error.retry === 'never') ||
-  ['RUNTIME_START_FAILED', 'RUNTIME_REFUSED', 'RUNTIME_NOT_FOUND'].some((code) => isFault(error, code));
+  (isKontikiError(error, 'KUBELET_PROBE') && error.retry === 'never') ||
+  ['RUNTIME_START_FAILED', 'RUNTIME_REFUSED', 'RUNTIME_NOT_FOUND'].some((code) => isKontikiError(error, code));
 
 /** Starts probing a container. A kind of probe that is not configured counts as passed. */
 export function startContainerProbes(options: Options): ContainerProbes {

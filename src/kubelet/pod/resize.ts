@@ -4,7 +4,7 @@
  */
 import { describeLifecycleState } from '#src/base/state-texts.ts';
 import { isSemanticallyEqual, withImpliedValues } from '#src/api/always-written.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { KubeletDependencies, ReservedResources } from '../parts.ts';
 import { containerRuntimeResources } from '../spec/environment.ts';
 import { checkResizeFits, reservedResourcesOf, sumReservedResources } from './claimed-resources.ts';

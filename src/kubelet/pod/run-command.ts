@@ -1,5 +1,5 @@
 /** Runs the command of an exec probe or hook in a container. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 
@@ -35,6 +35,6 @@ export async function runContainerCommand(
   timer.cancel();
   if (exit.status === 'rejected') throw exit.reason;
   if (pumped.status === 'rejected') throw pumped.reason;
-  if (exit.value.isStartFailure) throw new Fault('RUNTIME_START_FAILED', output.trim(), 'never');
+  if (exit.value.isStartFailure) throw new KontikiError('RUNTIME_START_FAILED', output.trim(), 'never');
   return { exitCode: exit.value.exitCode, output, isLate: exit.value.isLate ?? isLate };
 }

@@ -3,7 +3,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { formatBinaryQuantity, parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

@@ -2,7 +2,7 @@
 import { formatGoDuration } from '#src/api/human-duration.ts';
 import type { Container } from '#src/api/objects/container.ts';
 import { isDemoImage } from '#src/base/demo-image.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { hostProgramOf } from '#src/base/process-runtime.ts';
 import { invalidImageNameMessage } from '../image-name.ts';
@@ -137,7 +137,7 @@ export async function pullAndStartContainer(
       return { ok: false, reason, message: errorMessageOf(error), leftover };
     }
     // The process runtime finds out only at this point that it cannot run an image without a command.
-    if (!isFault(error, 'RUNTIME_IMAGE_PULL')) reportImage();
+    if (!isKontikiError(error, 'RUNTIME_IMAGE_PULL')) reportImage();
     return { ...failure(options, step, error), leftover };
   }
 }
@@ -171,15 +171,15 @@ async function endedAtStart(
   id: string,
   error: unknown,
 ): Promise<RuntimeContainerState | undefined> {
-  if (!isFault(error, 'RUNTIME_START_FAILED') || error.retry !== 'never') return undefined;
+  if (!isKontikiError(error, 'RUNTIME_START_FAILED') || error.retry !== 'never') return undefined;
   const state = await kubelet.runtime.inspectContainer(id).catch(() => undefined); // A container that was removed in the meantime counts as never created.
   return state?.state === 'exited' ? state : undefined;
 }
 
 /** Returns the waiting reason of a container that only waits for a volume. Nothing in its Pod is at fault. */
 function volumeReasonOf(error: unknown, isFenced: () => boolean): string | undefined {
-  if (isFault(error, 'KUBELET_VOLUME_UNUSABLE')) return isFenced() ? 'VolumeLeaseExpired' : 'FailedMount';
-  return isFault(error, 'RUNTIME_REFUSED') && isFenced() ? 'VolumeLeaseExpired' : undefined;
+  if (isKontikiError(error, 'KUBELET_VOLUME_UNUSABLE')) return isFenced() ? 'VolumeLeaseExpired' : 'FailedMount';
+  return isKontikiError(error, 'RUNTIME_REFUSED') && isFenced() ? 'VolumeLeaseExpired' : undefined;
 }
 
 /** Removes a container that may already be gone. */
@@ -187,7 +187,7 @@ async function discard(kubelet: KubeletDependencies, id: string): Promise<void> 
   try {
     await kubelet.runtime.removeContainer(id);
   } catch (error) {
-    if (!isFault(error, 'RUNTIME_NOT_FOUND')) throw error;
+    if (!isKontikiError(error, 'RUNTIME_NOT_FOUND')) throw error;
   }
 }
 
@@ -201,14 +201,14 @@ function failure(
   const image = spec.image ?? '';
   // The engine is down, and no registry has failed, so this is not reported as a pull error, whose back-off would last
   // minutes.
-  if (step === 'pull' && isFault(error, 'RUNTIME_UNAVAILABLE')) {
+  if (step === 'pull' && isKontikiError(error, 'RUNTIME_UNAVAILABLE')) {
     const unseen = `Failed to inspect image "${image}": ${message}`;
     event('Warning', 'InspectFailed', unseen);
     event('Warning', 'Failed', 'Error: ImageInspectError');
     return { ok: false, reason: 'ImageInspectError', message: unseen };
   }
-  const isPull = step === 'pull' || isFault(error, 'RUNTIME_IMAGE_PULL');
-  if (isFault(error, 'RUNTIME_IMAGE_NEVER_PULL') || (isPull && policyOf(spec) === 'Never')) {
+  const isPull = step === 'pull' || isKontikiError(error, 'RUNTIME_IMAGE_PULL');
+  if (isKontikiError(error, 'RUNTIME_IMAGE_NEVER_PULL') || (isPull && policyOf(spec) === 'Never')) {
     const absent = `Container image "${image}" is not present with pull policy of Never`;
     event('Warning', 'ErrImageNeverPull', absent);
     event('Warning', 'Failed', 'Error: ErrImageNeverPull');
@@ -227,7 +227,7 @@ function failure(
     };
   }
   const reason =
-    (step === 'config' && !isFault(error, 'KUBELET_NOT_TEXT')) || isFault(error, 'KUBELET_CONFIG')
+    (step === 'config' && !isKontikiError(error, 'KUBELET_NOT_TEXT')) || isKontikiError(error, 'KUBELET_CONFIG')
       ? 'CreateContainerConfigError'
       : step !== 'start'
         ? 'CreateContainerError'

@@ -3,7 +3,7 @@
  * SIGKILL when the grace period is over. The runtime reports the exit.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
@@ -169,7 +169,7 @@ export class ContainerStopper {
     try {
       await this.#kubelet.runtime.signalContainer(container.id, signal);
     } catch (error) {
-      if (isFault(error, 'RUNTIME_NOT_FOUND')) gone();
+      if (isKontikiError(error, 'RUNTIME_NOT_FOUND')) gone();
       else
         this.#kubelet.log.warn(
           'failed to send the stop signal to a container',
@@ -180,7 +180,7 @@ export class ContainerStopper {
           },
           NOT_STOPPED,
         );
-      return !isFault(error, 'RUNTIME_UNAVAILABLE');
+      return !isKontikiError(error, 'RUNTIME_UNAVAILABLE');
     }
     return true;
   }

@@ -4,7 +4,7 @@
  * finished, or run an evicted Pod again.
  */
 import { type ContainerStopCause, isContainerStopCause } from '#actors/container/outcome.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import type { PodTerminationReason } from './status.ts';

@@ -3,7 +3,7 @@
  * volumes are unmounted. Nothing is recorded or reported, so at the next boot the Pod starts again as it would if the
  * engine had stopped it.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import type { PodWorker } from './pod-worker.ts';
@@ -12,7 +12,7 @@ import type { TrackedContainer } from './tracked.ts';
 
 const POLL_MS = 200;
 
-/** Gives up at `endMs`, in monotonic time. Faults: those of the runtime and of the volumes' drivers. */
+/** Gives up at `endMs`, in monotonic time. @throws those of the runtime and of the volumes' drivers. */
 export async function suspendPod(
   kubelet: KubeletDependencies,
   worker: PodWorker,
@@ -67,7 +67,7 @@ async function stopContainers(
     for (const [tracked, { id }] of running) {
       const hasExited = await runtime.inspectContainer(id).then(
         ({ state }) => state === 'exited',
-        (error: unknown) => isFault(error, 'RUNTIME_NOT_FOUND'),
+        (error: unknown) => isKontikiError(error, 'RUNTIME_NOT_FOUND'),
       );
       if (hasExited) exited(tracked);
     }

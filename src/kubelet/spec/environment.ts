@@ -5,7 +5,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import type { ContainerResources } from '#src/base/ports/runtime.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { CsiObjectLookup } from '../csi/volume-source.ts';
 import type { VolumeClaimLookup } from '../volumes/claims.ts';
 import { valueInEnvFile } from './env-file.ts';
@@ -55,7 +55,7 @@ export interface EnvironmentSources {
 }
 
 function missing(what: string): never {
-  throw new Fault('KUBELET_CONFIG', what, 'later');
+  throw new KontikiError('KUBELET_CONFIG', what, 'later');
 }
 
 /** The value of a Downward API field (KEP-24) from the Pod's own metadata, spec or status. */
@@ -190,7 +190,7 @@ function serviceVariables(pod: Pod, services: Service[]): Map<string, string> {
 
 /**
  * Builds a container's variables from Services, then envFrom, then env; later ones win.
- * Faults: KUBELET_CONFIG (CreateContainerConfigError), KUBELET_NOT_TEXT (CreateContainerError).
+ * @throws KUBELET_CONFIG (CreateContainerConfigError), KUBELET_NOT_TEXT (CreateContainerError).
  */
 export async function buildContainerEnvironment(
   container: Container,
@@ -228,7 +228,7 @@ export async function buildContainerEnvironment(
     if (value !== undefined) set(variable.name, value);
   }
   for (const [name, source] of binary)
-    throw new Fault(
+    throw new KontikiError(
       'KUBELET_NOT_TEXT',
       `variable ${name} cannot be set: ${source} is not valid UTF-8; mount it as a file, or store it in base64`,
       'later',
@@ -262,10 +262,10 @@ export function expandEnvReferences(value: string, known: ReadonlyMap<string, st
   );
 }
 
-/** Expands a subPathExpr, in which an unknown name is an error. Faults: KUBELET_CONFIG. */
+/** Expands a subPathExpr, in which an unknown name is an error. @throws KUBELET_CONFIG. */
 export function expandSubPathExpr(value: string, known: ReadonlyMap<string, string>): string {
   for (const [match, name] of value.matchAll(REFERENCE))
     if (match !== '$$' && !known.has(name ?? ''))
-      throw new Fault('KUBELET_CONFIG', `missing value for "${name}" in subPathExpr "${value}"`, 'later');
+      throw new KontikiError('KUBELET_CONFIG', `missing value for "${name}" in subPathExpr "${value}"`, 'later');
   return expandEnvReferences(value, known);
 }

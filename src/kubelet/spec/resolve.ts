@@ -6,7 +6,7 @@
 import type { Capabilities, Container, HTTPGetAction, LifecycleHandler, Probe } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { expandEnvReferences } from './environment.ts';
 
@@ -101,13 +101,13 @@ function withPortNumbers<Action extends Probe | LifecycleHandler>(action: Action
   };
 }
 
-/** The port number of a resolved probe or hook. Faults: KUBELET_PROBE if the port is still a name. */
+/** The port number of a resolved probe or hook. @throws KUBELET_PROBE if the port is still a name. */
 export function portNumberOf(port: number | string): number {
-  if (typeof port === 'string') throw new Fault('KUBELET_PROBE', `couldn't find port: ${port}`, 'never');
+  if (typeof port === 'string') throw new KontikiError('KUBELET_PROBE', `couldn't find port: ${port}`, 'never');
   return port;
 }
 
-/** The HTTP request of a resolved probe or hook. Faults: KUBELET_PROBE. */
+/** The HTTP request of a resolved probe or hook. @throws KUBELET_PROBE. */
 export function httpTargetOf(get: HTTPGetAction, podIp: string): ProbeTarget & { type: 'http' } {
   return {
     type: 'http',

@@ -4,7 +4,7 @@ import type { Service } from '#src/api/objects/service.ts';
 import { SAFE_SYSCTLS } from '#src/api/scalars.ts';
 import { ipv6AddressFor } from '#src/api/dual-stack.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { HostPort, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { canRunWithoutSandbox } from './single-container.ts';
 import { resolvePodDns } from './dns.ts';
@@ -19,11 +19,11 @@ const LABEL_MAX = 63;
  * admission.
  */
 function reject(what: string): never {
-  throw new Fault('KUBELET_SYSCTL', what, 'never');
+  throw new KontikiError('KUBELET_SYSCTL', what, 'never');
 }
 
 function refuse(what: string): never {
-  throw new Fault('KUBELET_SANDBOX', what, 'never');
+  throw new KontikiError('KUBELET_SANDBOX', what, 'never');
 }
 
 function namesOf({ metadata, spec }: Pod, nodeName: string): { hostname: string; fqdn?: string } {
@@ -55,7 +55,7 @@ function sysctlsOf({ spec }: Pod): Record<string, string> | undefined {
   );
 }
 
-/** Validates a Pod's sysctls. Faults: KUBELET_SYSCTL. */
+/** Validates a Pod's sysctls. @throws KUBELET_SYSCTL. */
 export const checkSysctls = (pod: Pod): void => void sysctlsOf(pod);
 
 function hostPortsOf({ spec }: Pod): HostPort[] {
@@ -77,7 +77,7 @@ function sharedLimitsOf(pod: Pod): Pick<SandboxSpec, 'limits'> {
   return count > 1 && Object.keys(limits).length > 0 ? { limits } : {};
 }
 
-/** Builds the SandboxSpec of a Pod. Faults: KUBELET_SANDBOX, KUBELET_SYSCTL, with Kubernetes' messages. */
+/** Builds the SandboxSpec of a Pod. @throws KUBELET_SANDBOX, KUBELET_SYSCTL, with Kubernetes' messages. */
 export function buildSandboxSpec(
   pod: Pod,
   from: {

@@ -3,7 +3,7 @@ import type { Container, SeccompProfile, SecurityContext } from '#src/api/object
 import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ContainerSpec, SecurityProfile } from '#src/base/ports/runtime.ts';
 
 type SecuritySpec = Pick<
@@ -31,8 +31,8 @@ export interface ContainerDefaults {
 }
 
 /**
- * Builds a container's security settings. `imageUser` is the image's default user, as `name-or-number[:group]`. Faults:
- * KUBELET_CONFIG.
+ * Builds a container's security settings. `imageUser` is the image's default user, as `name-or-number[:group]`.
+ * @throws KUBELET_CONFIG.
  */
 export function resolveContainerSecurity(
   pod: Pod,
@@ -80,7 +80,7 @@ const USER_ID_MAX = 2 ** 31 - 1;
 
 function requireNonRoot(uid: number | undefined, imageUser: string, whose: string): void {
   const fail = (why: string): never => {
-    throw new Fault('KUBELET_CONFIG', `${why} ${whose}`, 'later');
+    throw new KontikiError('KUBELET_CONFIG', `${why} ${whose}`, 'later');
   };
   if (uid === 0) fail("container's runAsUser breaks non-root policy");
   // The kernel reads -1 as "keep the user", and larger numbers wrap around.

@@ -3,7 +3,7 @@
  * on request. The first request, or a request after a long idle period, waits for two samples.
  */
 import type { CpuMemoryUsage, NodeUsageReport } from '#src/api/usage.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

@@ -1,5 +1,5 @@
-/** Validates the headers of streams to this node's containers. Faults: KUBELET_HEADER. */
-import { Fault } from '#src/base/fault.ts';
+/** Validates the headers of streams to this node's containers. @throws KUBELET_HEADER. */
+import { KontikiError } from '#src/base/errors.ts';
 import {
   type FieldChecks,
   findInvalidField,
@@ -87,7 +87,7 @@ export function validateStreamHeader<T extends keyof Headers>(method: T, header:
   const field = findInvalidField(header, SHAPES[method]);
   if (field === undefined) return header as Headers[T];
   const why = `a stream of ${method} begins with a header whose field '${field}' is missing or not what it must be`;
-  throw new Fault('KUBELET_HEADER', why, 'never');
+  throw new KontikiError('KUBELET_HEADER', why, 'never');
 }
 
 /** Returns true if the value is a terminal size in the format that kubectl sends. */

@@ -21,7 +21,7 @@ import {
   LOCAL_PATH_HANDLE_PATTERN,
   PV_PROTECTION_FINALIZER,
 } from '#src/api/volume-binding.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -56,7 +56,7 @@ export interface VolumeClaimLookup {
   volume(name: string): Promise<PersistentVolume | undefined>;
 }
 
-/** The path of a claim's volume on this host. Faults: KUBELET_VOLUME, RUNTIME_VOLUME. */
+/** The path of a claim's volume on this host. @throws KUBELET_VOLUME, RUNTIME_VOLUME. */
 export async function openClaimVolume(
   volumes: Volumes,
   name: string,
@@ -68,8 +68,8 @@ export async function openClaimVolume(
   },
 ): Promise<string> {
   const { pod, nodeName, references } = place;
-  const refuse = (why: string, retry: Fault['retry'] = 'later'): never => {
-    throw new Fault('KUBELET_VOLUME', why, retry);
+  const refuse = (why: string, retry: KontikiError['retry'] = 'later'): never => {
+    throw new KontikiError('KUBELET_VOLUME', why, retry);
   };
   const claim = (await references.claim(name)) ?? refuse(`persistentvolumeclaim "${name}" not found`);
   const stranger = foreignEphemeralClaimError(pod, claim);
@@ -131,7 +131,7 @@ export async function openClaimVolume(
     void markUsed(volume, place.client);
     return made.hostPath;
   } catch (error) {
-    if (!isFault(error, 'RUNTIME_VOLUME_LOST')) throw error;
+    if (!isKontikiError(error, 'RUNTIME_VOLUME_LOST')) throw error;
     return refuse(
       `the data of persistentvolumeclaim "${name}" is not on the node ${nodeName} any more: ${errorMessageOf(error)}. ` +
         'Restore this directory, or delete the claim and its Pod to start empty',

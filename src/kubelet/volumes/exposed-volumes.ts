@@ -6,7 +6,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
 import { claimNameOf, LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';

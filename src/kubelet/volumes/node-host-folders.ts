@@ -3,7 +3,7 @@
  * set. A Pod that mounts such a folder as a hostPath gets the folder of its node, and a Pod that mounts a parent folder
  * gets the node's folder mounted over the machine's.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';

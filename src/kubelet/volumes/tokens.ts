@@ -4,7 +4,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ServiceAccountTokenProjection } from '#src/api/objects/volume.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import { CLOCK_SKEW_MS, isInFuture } from '#src/base/stored-time.ts';

@@ -4,21 +4,25 @@ import type { ClusterTrustBundleProjection } from '#src/api/objects/volume.ts';
 import { CLUSTER_TRUST_BUNDLES } from '#src/api/resources.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { mergeTrustBundles } from '#src/api/trust-bundles.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { type Client, found } from '#src/client/client.ts';
 
-/** Returns the selected certificates as PEM; '' if an optional source selects none. Faults: KUBELET_VOLUME. */
+/** Returns the selected certificates as PEM; '' if an optional source selects none. @throws KUBELET_VOLUME. */
 export async function readTrustBundleFile(client: Client, source: ClusterTrustBundleProjection): Promise<string> {
   const { name, signerName, optional, path } = source;
   // Earlier releases stored this source without validating it.
   if (path === '' || path.startsWith('/') || path.startsWith('..') || path.split('/').includes('..'))
-    throw new Fault('KUBELET_VOLUME', `clusterTrustBundle.path "${path}" must be a path inside the volume`, 'never');
+    throw new KontikiError(
+      'KUBELET_VOLUME',
+      `clusterTrustBundle.path "${path}" must be a path inside the volume`,
+      'never',
+    );
   const bundles = await selectedBundles(client, source);
   if (bundles.length > 0 || optional === true) return mergeTrustBundles(bundles.map(({ spec }) => spec.trustBundle));
   const message = name
     ? `clustertrustbundle "${name}" not found`
     : `no clustertrustbundle of the signer "${signerName}" matches the labelSelector`;
-  throw new Fault('KUBELET_VOLUME', message, 'later');
+  throw new KontikiError('KUBELET_VOLUME', message, 'later');
 }
 
 async function selectedBundles(

@@ -8,7 +8,7 @@ import type {
   Volume,
 } from '#src/api/objects/volume.ts';
 import { claimNameOf } from '#src/api/volume-binding.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { VolumeFile, Volumes } from '#src/base/ports/volumes.ts';
 import { type Client, isUnanswered } from '#src/client/client.ts';
 import type { CsiVolume } from '../csi/mount-calls.ts';
@@ -61,7 +61,7 @@ function select(
     const content = data[item.key];
     if (content) files[item.path] = { content, ...accessOf(item, defaults) };
     else if (!optional)
-      throw new Fault('KUBELET_VOLUME', `references non-existent ${source} key: ${item.key}`, 'later');
+      throw new KontikiError('KUBELET_VOLUME', `references non-existent ${source} key: ${item.key}`, 'later');
   }
   return files;
 }
@@ -74,7 +74,7 @@ async function configMapFiles(
   const map = await references.configMap(source.name ?? '');
   if (!map) {
     if (source.optional) return {};
-    throw new Fault('KUBELET_VOLUME', `configmap "${source.name}" not found`, 'later');
+    throw new KontikiError('KUBELET_VOLUME', `configmap "${source.name}" not found`, 'later');
   }
   const data: Record<string, Uint8Array> = {};
   for (const [key, value] of Object.entries(map.data ?? {})) data[key] = bytes(value);
@@ -90,7 +90,7 @@ async function secretFiles(
   const secret = await references.secret(source.name ?? '');
   if (!secret) {
     if (source.optional) return {};
-    throw new Fault('KUBELET_VOLUME', `secret "${source.name}" not found`, 'later');
+    throw new KontikiError('KUBELET_VOLUME', `secret "${source.name}" not found`, 'later');
   }
   const data = Object.fromEntries(Object.entries(secret.data ?? {}).map(([key, value]) => [key, decodeBase64(value)]));
   return select(data, source.items, defaults, source.optional ?? false, 'secret');
@@ -293,7 +293,7 @@ async function mountVolume(
 }
 
 async function publish({ csi, isRunning = false, podEnded }: VolumeSources, volume: CsiVolume): Promise<string> {
-  if (csi === undefined) throw new Fault('KUBELET_VOLUME', 'this node has no drivers of volumes', 'never');
+  if (csi === undefined) throw new KontikiError('KUBELET_VOLUME', 'this node has no drivers of volumes', 'never');
   return await csi.publish(volume, { isRunning, podEnded });
 }
 
@@ -336,7 +336,7 @@ async function makeVolume(
     const options = readOnly === true ? ['ro'] : [];
     return (await volumes.mountNfs({ podUid: common.podUid, name: common.name, server, path, options })).hostPath;
   }
-  if (!volume.hostPath) throw new Fault('KUBELET_VOLUME', 'this kind of volume is not supported here', 'never');
+  if (!volume.hostPath) throw new KontikiError('KUBELET_VOLUME', 'this kind of volume is not supported here', 'never');
   const { type = '' } = volume.hostPath;
   // Map the path to this node's own folder, so that drivers and log collectors find their node's files at the usual
   // paths.

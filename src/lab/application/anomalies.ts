@@ -8,7 +8,7 @@
  *
  * A write that failed may have taken effect or not, so it is never lost or stale. Pure.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { type ClientHistory, type ClientRead, endOfAttempt, wasAcknowledgedBefore } from './history.ts';
 import { expandNumberRanges } from './number-ranges.ts';
 

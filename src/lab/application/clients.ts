@@ -5,7 +5,7 @@ import { toNumberRanges } from './number-ranges.ts';
 import type { ApplicationExperiment } from './experiment.ts';
 import type { ClientAttempt, ClientHistory, ClientRead } from './history.ts';
 import { ReadComplaints } from './read-complaints.ts';
-import { type RunControl, describeCommandFailure, runEndFault } from './run-control.ts';
+import { type RunControl, describeCommandFailure, runEndError } from './run-control.ts';
 import type { ApplicationTestbed } from './testbed.ts';
 import type { AttemptSeries } from './levels.ts';
 import { stalledMsIn } from './stalls.ts';
@@ -127,7 +127,7 @@ export class ApplicationClients {
       for (;;) {
         const { isOk, latencyMs } = await once();
         if (Math.max(this.history.writes.length, this.history.reads.length, this.probes.length) >= ATTEMPTS_MAX)
-          throw runEndFault(
+          throw runEndError(
             'nobody',
             `a run takes at most ${ATTEMPTS_MAX} writes, reads or probes; give it fewer faults`,
           );

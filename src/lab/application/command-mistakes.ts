@@ -2,7 +2,7 @@
  * Tells a mistake in a client's command from an application that is still starting. Both make the command fail, but only
  * the application is worth a wait of minutes.
  */
-import { runEndFault } from './run-control.ts';
+import { runEndError } from './run-control.ts';
 import type { ApplicationTestbed, ClientCommandResult } from './testbed.ts';
 
 /** How often a command that has never succeeded must fail like a typo. Once may be a file that is not there yet. */
@@ -31,10 +31,10 @@ export class CommandMistakes {
     this.#testbed = testbed;
   }
 
-  /** Takes each result of a command, and throws if no wait can help. Faults: those of RUN_END_CODES. */
+  /** Takes each result of a command, and throws if no wait can help. @throws those of RUN_END_CODES. */
   judgeResult(command: Command, result: ClientCommandResult): void {
     const { isOk, exitCode, stderr = '', summary } = result;
-    if (result.isShellBroken) throw runEndFault('instrument', `the client's shell for '${command}': ${summary}`);
+    if (result.isShellBroken) throw runEndError('instrument', `the client's shell for '${command}': ${summary}`);
     if (isOk) this.#succeeded.add(command);
     if (this.#succeeded.has(command)) return void this.#failing.delete(command);
     const isLikeTypo =
@@ -44,8 +44,8 @@ export class CommandMistakes {
     if (typos < MISTYPED_RUNS) return;
     const lack =
       exitCode === 127 || stderr.includes('not found') ? this.#testbed.explainMissingProgram?.(stderr) : undefined;
-    if (lack !== undefined) throw runEndFault('nobody', `'${command}' cannot run here: ${summary}. ${lack}`);
-    throw runEndFault('experiment', `the shell cannot run '${command}': ${summary}`);
+    if (lack !== undefined) throw runEndError('nobody', `'${command}' cannot run here: ${summary}. ${lack}`);
+    throw runEndError('experiment', `the shell cannot run '${command}': ${summary}`);
   }
 
   /**
@@ -63,7 +63,7 @@ export class CommandMistakes {
     if (!hasStarted || refused === undefined) return (this.#answersSinceMs = undefined);
     if (nowMs - (this.#answersSinceMs ??= nowMs) < READ_ONLY_MS) return;
     const [command, { last }] = refused;
-    throw runEndFault(
+    throw runEndError(
       'experiment',
       `'${command}' has never succeeded, although for ${READ_ONLY_MS / 1000} s all Pods have been ready and 'read' has worked: ${last.summary}; correct it, or give an application that needs longer a readiness probe`,
     );

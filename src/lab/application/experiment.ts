@@ -5,7 +5,7 @@
  */
 import { isScalar } from 'yaml';
 import { type ObjectPatch, patchesInDocuments } from '#src/lab/manifests/patches.ts';
-import { errorMessageOf, assert } from '#src/base/fault.ts';
+import { errorMessageOf, assert } from '#src/base/errors.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { nearestNameHint } from '#src/base/nearest-name.ts';
 import { topLevelFieldNames, type YamlField, YamlSource } from '../fields.ts';
@@ -103,7 +103,7 @@ export function isApplicationExperiment(text: string): boolean {
   return names.includes('application') || names.includes('visitors') || isMisspelt;
 }
 
-/** Faults: LAB_FILE, listing every error with its line. */
+/** @throws LAB_FILE, listing every error with its line. */
 export function readApplicationExperiment(path: string, text: string, read: ManifestReader): ApplicationExperiment {
   const source = new YamlSource(path, text);
   const top = source.root.fields([

@@ -1,5 +1,5 @@
 /** Reads the list `faults` of an application experiment. Pure. */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import {
   namesPods,
   parseFaultRequest,
@@ -158,7 +158,7 @@ function parseRequest(given: Record<string, string>, fields: Record<string, Yaml
   try {
     return parseFaultRequest(given);
   } catch (error) {
-    if (!isFault(error) || !(error.cause instanceof InvalidFieldError)) throw error;
+    if (!isKontikiError(error) || !(error.cause instanceof InvalidFieldError)) throw error;
     fields[error.cause.field]!.fail(error.cause.detail);
     return undefined;
   }

@@ -8,7 +8,7 @@
 import { namesPods } from '#src/base/fault-request.ts';
 import { faultTargetNodeOf } from '#src/base/fault-targets.ts';
 import { type ApplicationFaultEntry, withOverlappingFaults } from './fault-entries.ts';
-import { RUN_POLL_MS, type RunControl, runEndFault } from './run-control.ts';
+import { RUN_POLL_MS, type RunControl, runEndError } from './run-control.ts';
 import { isClientPod } from './client-pod.ts';
 import { type ApplicationPod, type ApplicationTestbed, fullNameOfPod } from './testbed.ts';
 
@@ -75,7 +75,7 @@ export class ApplicationMembers {
 
   /**
    * Waits until every member has been up for `uptimeMs`, or for `afterRelapseMs` if one goes down meanwhile.
-   * Faults: those of RUN_END_CODES.
+   * @throws those of RUN_END_CODES.
    */
   async requireUptime(
     control: RunControl,
@@ -87,13 +87,13 @@ export class ApplicationMembers {
       const { names, trouble } = await this.#look();
       const nowMs = this.#testbed.nowMs();
       if (trouble !== undefined && nowMs - beganMs >= recoveryMs)
-        throw runEndFault('application', `the application did not recover within ${recoveryMs / 1000} s: ${trouble}`);
+        throw runEndError('application', `the application did not recover within ${recoveryMs / 1000} s: ${trouble}`);
       if (trouble !== undefined && trouble !== relapse) control.show(`waiting for the recovery: ${trouble}`);
       relapse = trouble ?? relapse;
       const wantedMs = relapse === undefined ? uptimeMs : afterRelapseMs;
       if (names.every((name) => nowMs - this.#lives.get(name)!.sinceMs >= wantedMs)) return;
       if (nowMs - beganMs > recoveryMs + afterRelapseMs)
-        throw runEndFault('nobody', `the faults' targets keep getting new Pods, so it is unknown whether they stay up`);
+        throw runEndError('nobody', `the faults' targets keep getting new Pods, so it is unknown whether they stay up`);
     }
   }
 
@@ -102,7 +102,7 @@ export class ApplicationMembers {
     const now = new Set((await this.#listAll()).map(fullNameOfPod));
     const gone = this.#before.named.filter((pod) => !now.has(fullNameOfPod(pod)));
     if (gone.length > now.difference(new Set(this.#before.all.map(fullNameOfPod))).size)
-      throw runEndFault('nobody', `the Pod ${gone[0]!.name} has ended and has no successor; check its restartPolicy`);
+      throw runEndError('nobody', `the Pod ${gone[0]!.name} has ended and has no successor; check its restartPolicy`);
   }
 
   async #look(): Promise<{ names: string[]; trouble: string | undefined }> {

@@ -1,5 +1,5 @@
 /** Injects one fault of a schedule, with the faults that overlap with it, and waits until all have ended. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { countVictims, drawVictims, faultTargetNodeOf, whyNoVictims } from '#src/base/fault-targets.ts';
 import { type FaultRequest, namesPods } from '#src/base/fault-request.ts';
 import { isClientPod } from './client-pod.ts';
@@ -10,7 +10,7 @@ import {
   type InjectedFault,
   type PlayedApplicationFault,
 } from './testbed.ts';
-import { type RunControl, runEndFault } from './run-control.ts';
+import { type RunControl, runEndError } from './run-control.ts';
 import type { ScheduledFault } from './schedule.ts';
 
 /** A recovery may be short, so its beginning is looked for more often than other things. */
@@ -105,7 +105,7 @@ export class OverlappingFaults {
     const playToRecovery = async (): Promise<void> => {
       // Nothing that the application does can make a fault fail, so this is the failure of a part of Kontiki.
       fault.effects = await ended.catch((error: unknown) => {
-        throw runEndFault(
+        throw runEndError(
           aim === 'command' ? 'experiment' : 'instrument',
           `${kind} of ${target.target}: ${errorMessageOf(error)}`,
         );
@@ -148,10 +148,10 @@ export class OverlappingFaults {
     const choices = all.filter(
       (pod) => (wanted === 'one' || pod.namespace === namespace) && !(isOther && this.#hitPods.has(fullNameOfPod(pod))),
     );
-    if (choices.length === 0) throw runEndFault('nobody', `${target} has no ${isOther ? 'other ' : ''}Pod for ${kind}`);
+    if (choices.length === 0) throw runEndError('nobody', `${target} has no ${isOther ? 'other ' : ''}Pod for ${kind}`);
     const why = whyNoVictims(wanted, choices.length);
     if (why !== undefined)
-      throw runEndFault('experiment', `cannot choose '${wanted}' of the Pods of ${target}: ${why}`);
+      throw runEndError('experiment', `cannot choose '${wanted}' of the Pods of ${target}: ${why}`);
     const chosen = drawVictims(choices, { count: countVictims(wanted, choices.length), draw });
     for (const pod of chosen) this.#hitPods.add(fullNameOfPod(pod));
     return { target: chosen.map(({ name }) => `pod/${name}`).join(), namespace: chosen[0]!.namespace };
@@ -173,7 +173,7 @@ export class OverlappingFaults {
         return { before, fromMs, ...(await this.#testbed.inject(order)) };
       } catch (error) {
         const { code } = error as { code?: string };
-        if (code === 'POD_FAULT_COMMAND') throw runEndFault('experiment', errorMessageOf(error));
+        if (code === 'POD_FAULT_COMMAND') throw runEndError('experiment', errorMessageOf(error));
         if (!mayRetry || code !== 'POD_FAULT_REFUSED' || fromMs > endMs) throw error;
       }
     }

@@ -1,5 +1,5 @@
 /** What all activities of one run share: their waits, the progress that those show, and the run's early end. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ApplicationTestbed } from './testbed.ts';
 import { stalledMsIn } from './stalls.ts';
 
@@ -20,8 +20,8 @@ export const RUN_END_CODES = {
 } as const;
 export type RunBlame = keyof typeof RUN_END_CODES;
 
-export const runEndFault = (blame: RunBlame, message: string): Fault =>
-  new Fault(RUN_END_CODES[blame], message, 'never');
+export const runEndError = (blame: RunBlame, message: string): KontikiError =>
+  new KontikiError(RUN_END_CODES[blame], message, 'never');
 
 export interface RunWait {
   /** Completes "waiting for …". */
@@ -84,7 +84,7 @@ export class RunControl {
   deadlineMs(beganMs: number, limitMs: number): number {
     const stalledMs = stalledMsIn(this.#clock.stalls?.() ?? [], { atMs: beganMs, latencyMs: Infinity });
     if (stalledMs > STALLED_MS_MAX)
-      throw runEndFault(
+      throw runEndError(
         'instrument',
         `it stood still for ${Math.round(stalledMs / 1000)} s of one wait; this machine is too busy`,
       );
@@ -101,7 +101,7 @@ export class RunControl {
       if (why === undefined) return;
       const nowMs = this.#clock.nowMs();
       if (nowMs >= this.deadlineMs(beganMs, limitMs + graceMs))
-        throw runEndFault(blame, `${failure} within ${limitMs / 1000} s: ${why}`);
+        throw runEndError(blame, `${failure} within ${limitMs / 1000} s: ${why}`);
       if (nowMs - shown.atMs < (why === shown.why ? SHOWN_AGAIN_MS : SHOWN_AFTER_MS)) continue;
       shown = { atMs: nowMs, why };
       this.show(

@@ -4,7 +4,7 @@
  * and leaves the judging to verdict.ts, which it asks only whether to go on.
  * Read next: clients.ts, service/visitors.ts, overlapping-faults.ts, members.ts, levels.ts, convergence.ts, history.ts.
  */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { findLostWrites, missingInRead } from './anomalies.ts';
 import { ApplicationClients } from './clients.ts';
 import { findUnansweredReader, judgeConvergence, lacksNewestWrites } from './convergence.ts';
@@ -15,7 +15,7 @@ import { type ClientRead, wasAcknowledgedBefore } from './history.ts';
 import { ApplicationMembers } from './members.ts';
 import { formatNumberRanges } from './number-ranges.ts';
 import { OverlappingFaults } from './overlapping-faults.ts';
-import { RUN_END_CODES, RUN_POLL_MS, RunControl, runEndFault } from './run-control.ts';
+import { RUN_END_CODES, RUN_POLL_MS, RunControl, runEndError } from './run-control.ts';
 import { estimateScheduleTime, type ScheduledFault } from './schedule.ts';
 import type { ApplicationRun, ApplicationRunEnd, ApplicationTestbed, PlayedApplicationFault } from './testbed.ts';
 import { type AttemptSeries, judgeClientLevel } from './levels.ts';
@@ -113,14 +113,14 @@ class ApplicationPlayer {
       () => undefined,
       (thrown: unknown) => thrown,
     );
-    this.#control.stop(runEndFault('nobody', 'the run is over'));
+    this.#control.stop(runEndError('nobody', 'the run is over'));
     const run = { ...this.#soFar(), ...(error !== undefined && { end: this.#endOf(error) }) };
     await this.#visitors?.stop();
     // The last question comes after all that was recorded, so no failure of Kontiki can lie between it and the verdict.
     // Its answer is preferred, because a dead node also breaks the clients' shells, and is the better explanation.
     const instrumentFailure =
       (await this.#testbed.instrumentFailure()) ??
-      (isFault(error, RUN_END_CODES.instrument) ? errorMessageOf(error) : undefined);
+      (isKontikiError(error, RUN_END_CODES.instrument) ? errorMessageOf(error) : undefined);
     const isBad = run.end !== undefined || listOpenFindings(this.#experiment, run).length > 0;
     const needsLogs = isBad && instrumentFailure === undefined;
     const logsSinceMs = needsLogs ? (run.faults.at(-1)?.fromMs ?? -Infinity) - LOGS_BEFORE_MS : undefined;
@@ -130,9 +130,9 @@ class ApplicationPlayer {
 
   #endOf(error: unknown): ApplicationRunEnd {
     const reason = errorMessageOf(error);
-    if (isFault(error, RUN_END_CODES.experiment)) return { outcome: 'mistake', reason };
-    if (isFault(error, RUN_END_CODES.replica)) return { outcome: 'failed', reason, isReplicaBehind: true };
-    return { outcome: isFault(error, RUN_END_CODES.application) ? 'failed' : 'not-judged', reason };
+    if (isKontikiError(error, RUN_END_CODES.experiment)) return { outcome: 'mistake', reason };
+    if (isKontikiError(error, RUN_END_CODES.replica)) return { outcome: 'failed', reason, isReplicaBehind: true };
+    return { outcome: isKontikiError(error, RUN_END_CODES.application) ? 'failed' : 'not-judged', reason };
   }
 
   /** Its times are those of the testbed's clock. */
@@ -155,7 +155,7 @@ class ApplicationPlayer {
   async #watchInstrument(): Promise<never> {
     for (; ; await this.#control.sleep(INSTRUMENT_POLL_MS)) {
       const failure = await this.#testbed.instrumentFailure();
-      if (failure !== undefined) throw runEndFault('instrument', failure);
+      if (failure !== undefined) throw runEndError('instrument', failure);
     }
   }
 
@@ -165,9 +165,9 @@ class ApplicationPlayer {
       await this.#control.sleep(RUN_POLL_MS);
       const tookMs = this.#testbed.nowMs() - beforeMs;
       if (tookMs > STANDSTILL_MS)
-        throw runEndFault('instrument', `the process of 'lab run' stood still for ${Math.round(tookMs / 1000)} s`);
+        throw runEndError('instrument', `the process of 'lab run' stood still for ${Math.round(tookMs / 1000)} s`);
     }
-    throw runEndFault('nobody', 'the run was interrupted');
+    throw runEndError('nobody', 'the run was interrupted');
   }
 
   async #playAll(): Promise<void> {
@@ -275,7 +275,7 @@ class ApplicationPlayer {
       const levels = (await look()).map((peers) => judgeClientLevel(peers, { baseline, sinceMs, pods }));
       for (const level of levels)
         if (level.state === 'below' && level.atMs > this.#control.deadlineMs(sinceMs, recoveryMs))
-          throw runEndFault(
+          throw runEndError(
             'application',
             `the application did not recover within ${recoveryMs / 1000} s: ${level.why}`,
           );
@@ -330,14 +330,14 @@ class ApplicationPlayer {
       const unanswered = hasConverged ? findUnansweredReader(history, sinceMs) : undefined;
       if (hasConverged && unanswered === undefined) return;
       if (unanswered !== undefined && unanswered.atMs >= deadlineMs)
-        throw runEndFault(
+        throw runEndError(
           'replica',
           `a replica did not catch up within ${expect.recoveryMs / 1000} s: the reads of client ${unanswered.client} fail: ${unanswered.summary}`,
         );
       if (behind === undefined) continue;
       const why = `a read${behind.read.client === 0 ? '' : ` of client ${behind.read.client}`} lacks ${formatNumberRanges(behind.numbers)}`;
       if (behind.read.atMs >= deadlineMs && completeMs >= auditedMs)
-        throw runEndFault(
+        throw runEndError(
           'replica',
           `a replica did not catch up within ${expect.recoveryMs / 1000} s: ${why}, which other reads have`,
         );
@@ -379,7 +379,7 @@ class ApplicationPlayer {
     }
     for (;;) {
       const overload = await this.#measureAtThisRate(visitors).catch((error: unknown) => {
-        if (!isFault(error, RUN_END_CODES.load) || visitors.spec.lowerRates.length === 0) throw error;
+        if (!isKontikiError(error, RUN_END_CODES.load) || visitors.spec.lowerRates.length === 0) throw error;
         return errorMessageOf(error);
       });
       if (overload === undefined) return;
@@ -461,9 +461,9 @@ class ApplicationPlayer {
     const lacks = `without any fault, 'read' lacks the acknowledged number ${first}${others.length === 0 ? '' : ` and ${others.length} more`}`;
     const { sinceMs } = history.audits.at(-1)!;
     if (history.reads.some((read) => read.isOk && !missingInRead(history, read, sinceMs).includes(first)))
-      throw runEndFault('nobody', `${lacks}; another read had it, so the servers that answer have different data`);
+      throw runEndError('nobody', `${lacks}; another read had it, so the servers that answer have different data`);
     const advice = `'write' must fail unless it has stored $N, and 'read' must print every number`;
-    throw runEndFault('experiment', `${lacks} (its write: ${history.writes[first - 1]?.summary}); ${advice}`);
+    throw runEndError('experiment', `${lacks} (its write: ${history.writes[first - 1]?.summary}); ${advice}`);
   }
 
   async #requireRegisterChanges(sinceMs: number): Promise<void> {

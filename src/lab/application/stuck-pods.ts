@@ -1,5 +1,5 @@
 /** Says why a Pod does not start, and ends the wait for an application when more time will not help. */
-import { runEndFault } from './run-control.ts';
+import { runEndError } from './run-control.ts';
 import { isClientPod } from './client-pod.ts';
 import type { ApplicationPod, ApplicationTestbed } from './testbed.ts';
 
@@ -19,7 +19,7 @@ export class StuckPods {
     this.#testbed = testbed;
   }
 
-  /** Call it while the application does not work yet. Faults: those of RUN_END_CODES, with the Pod's log. */
+  /** Call it while the application does not work yet. @throws those of RUN_END_CODES, with the Pod's log. */
   async look(namespaces: readonly string[]): Promise<{ arePodsReady: boolean; trouble: string | undefined }> {
     const lists = await Promise.all([...new Set(namespaces)].map((one) => this.#testbed.podsOf('', one)));
     const pods = lists.flat().filter(({ name }) => !isClientPod(name));
@@ -45,7 +45,7 @@ export class StuckPods {
       .filter(({ lane, label }) => lane === 'logs' && label.startsWith(`${pod.name} | `))
       .sort((a, b) => a.atMs - b.atMs);
     const lines = [...new Set(logs.map(({ label }) => `\n    ${label}`))].slice(-LOG_LINES);
-    throw runEndFault('experiment', lines.length === 0 ? told : `${why}; its log ends with:${lines.join('')}`);
+    throw runEndError('experiment', lines.length === 0 ? told : `${why}; its log ends with:${lines.join('')}`);
   }
 }
 

@@ -1,5 +1,5 @@
 /** Plays and judges one variant with one seed. After a failure it saves the evidence, and may shrink the schedule. */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { ApplicationExperiment, ApplicationVariant } from './experiment.ts';
 import { withOverlappingFaults } from './fault-entries.ts';
 import { counted } from './findings.ts';
@@ -140,10 +140,10 @@ async function playInNewCluster(
     const reason = errorMessageOf(error);
     if (played === undefined) {
       const run = unplayedApplicationRun({
-        outcome: isFault(error, RUN_END_CODES.experiment) ? 'mistake' : 'not-judged',
+        outcome: isKontikiError(error, RUN_END_CODES.experiment) ? 'mistake' : 'not-judged',
         reason,
       });
-      return isFault(error, RUN_END_CODES.instrument) ? { ...run, instrumentFailure: reason } : run;
+      return isKontikiError(error, RUN_END_CODES.instrument) ? { ...run, instrumentFailure: reason } : run;
     }
     // The verdict stands if only the removal of the cluster has failed.
     ports.warn(`! ${reason}`);

@@ -7,7 +7,7 @@
  * Read next: stage.ts (the interface to the simulator or real processes), faults.ts (the injection points), injector.ts
  * (the faults), run.ts, reference.ts (the comparison), timing.ts, verdict.ts, read.ts.
  */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { CheckCount } from '#src/sim/check.ts';
 import type { ControllerVariant } from './experiment.ts';
 import { type PlannedControllerFault, planControllerFaults } from './faults.ts';
@@ -62,8 +62,8 @@ export interface ControllerTrial extends ControllerTimingSetup {
 }
 
 /**
- * Runs a controller experiment and returns its verdict. Faults: LAB_STORY if the scenario fails without faults,
- * LAB_RUNS, and the target's faults.
+ * Runs a controller experiment and returns its verdict.
+ * @throws LAB_STORY if the scenario fails without faults, LAB_RUNS, and the target's faults.
  */
 export function runControllerTrial(trial: ControllerTrial): Promise<ControllerVerdict> {
   return new Examination(trial).play();
@@ -125,7 +125,7 @@ class Examination {
     const planned = choose(planControllerFaults(places, variant.faults));
     if (planned.length > runsMax) {
       const message = `the story has ${planned.length} places for faults, and runsMax is ${runsMax}; raise it, name fewer 'faults' or shorten the story`;
-      throw new Fault('LAB_RUNS', message, 'never');
+      throw new KontikiError('LAB_RUNS', message, 'never');
     }
     this.#planned = planned;
     const ranked = (isTimeUp ?? prefers) === undefined ? planned : rankPlannedFaults(planned, places);
@@ -150,7 +150,7 @@ class Examination {
     } catch (error) {
       // The run with extended waits may fail because something changes periodically, or because the scenario relies on
       // short steps. If the scenario is simply wrong, the next run reports it.
-      if (isFault(error, 'LAB_STORY')) return undefined;
+      if (isKontikiError(error, 'LAB_STORY')) return undefined;
       throw error;
     }
   }

@@ -18,7 +18,7 @@ const CONTROLLER_TYPES = ['builtIn', 'module', 'run', 'deployment'] as const;
 
 export type ExperimentFileContext = StoryFiles & { builtIns: readonly string[] };
 
-/** Parses a controller experiment, for the search or else for a cluster. Faults: LAB_FILE, listing every error with its line. */
+/** Parses a controller experiment, for the search or else for a cluster. @throws LAB_FILE, listing every error with its line. */
 export function readControllerExperiment(
   path: string,
   text: string,

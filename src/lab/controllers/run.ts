@@ -2,7 +2,7 @@
  * Runs a scenario once, with one fault or none. After each step, the run waits until the cluster is quiet and then
  * checks it.
  */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import { type CheckCount, countAnswer } from '#src/sim/check.ts';
 import { askInvariant, type StoryInvariant } from '#src/sim/story/invariants.ts';
@@ -30,7 +30,7 @@ export interface ControllerScenario {
   isWait?(step: number): boolean;
   /** Says which of its steps have meant nothing in all runs so far. */
   doubts?(): string[];
-  /** Runs the steps of the scenario. Faults: LAB_STORY if a step cannot be executed, LAB_WAIT for a wait in vain. */
+  /** Runs the steps of the scenario. @throws LAB_STORY if a step cannot be executed, LAB_WAIT for a wait in vain. */
   play(scene: ControllerScenarioContext): Promise<void>;
 }
 
@@ -98,22 +98,22 @@ export class ControllerRun {
     });
   }
 
-  /** Executes the run. Faults: LAB_STORY if a fault-free run cannot be completed, and the stage's faults. */
+  /** Executes the run. @throws LAB_STORY if a fault-free run cannot be completed, and the stage's faults. */
   async play(): Promise<ControllerRunTrace> {
     try {
       await Promise.race([this.#failure.promise, this.#playStory()]);
     } catch (error) {
-      if (isFault(error, 'LAB_THREW')) this.#differences = [abnormal('controller', 'error', error.message)];
+      if (isKontikiError(error, 'LAB_THREW')) this.#differences = [abnormal('controller', 'error', error.message)];
       else if (
-        isFault(error) &&
+        isKontikiError(error) &&
         ['LAB_STORY', 'LAB_WAIT'].includes(error.code) &&
         this.#injector.reachedInStep !== undefined
       )
         this.#differences = [abnormal('story', 'error', error.message)];
-      else if (isFault(error, 'LAB_WAIT')) {
+      else if (isKontikiError(error, 'LAB_WAIT')) {
         this.#countWaits();
         this.#differences = [abnormal('story', 'waits', error.message)];
-      } else if (!isFault(error, 'LAB_DIFFERS')) throw error;
+      } else if (!isKontikiError(error, 'LAB_DIFFERS')) throw error;
     } finally {
       // This also stops the fake nodes, which would otherwise write into the next run on a real cluster.
       this.#cluster.listeners.clear();
@@ -186,7 +186,7 @@ export class ControllerRun {
       const quietMs = this.#quietMs;
       const isQuiet = await cluster.quiet(quietMs, endMs - time.nowMs());
       if (!isQuiet && this.#injector.reachedInStep === undefined)
-        throw new RestlessClusterFault(title, cluster.lastChanged);
+        throw new RestlessClusterError(title, cluster.lastChanged);
       if ((this.#injector.isBusy || quietMs < this.#quietMs) && time.nowMs() < endMs) continue;
       const earlyMs = this.#stepBeganMs + this.#usualMs - time.nowMs();
       if (earlyMs >= 1) await time.sleep(earlyMs);
@@ -276,7 +276,7 @@ export class ControllerRun {
     return differences;
   }
 
-  /** Faults: LAB_INVARIANT. */
+  /** @throws LAB_INVARIANT. */
   #violations({ isQuiet }: { isQuiet: boolean }): RunDifference[] {
     const objects = [...this.#cluster.objects.values()];
     return Object.entries(this.#setup.invariants).flatMap(([name, invariant]) => {
@@ -299,9 +299,9 @@ export class ControllerRun {
   }
 
   /** Records the differences unless earlier ones were recorded, and returns the error that aborts the scenario. */
-  #differs(differences: RunDifference[]): Fault {
+  #differs(differences: RunDifference[]): KontikiError {
     if (this.#differences.length === 0) this.#differences = differences;
-    return new Fault('LAB_DIFFERS', 'the run differs from the reference', 'never');
+    return new KontikiError('LAB_DIFFERS', 'the run differs from the reference', 'never');
   }
 }
 
@@ -312,7 +312,7 @@ const abnormal = (object: string, field: string, found: string): RunDifference =
   found,
 });
 
-export class RestlessClusterFault extends Fault {
+export class RestlessClusterError extends KontikiError {
   /** As `Kind/name`. */
   readonly changing: string;
 

@@ -1,6 +1,6 @@
 /** Formats the verdicts of controller experiments as text. */
 import { DIFFERENT_VALUE_CHARACTERS_MAX, shortenDifferentValues } from '#src/sim/story/different-values.ts';
-import { assertUnreachable } from '#src/base/fault.ts';
+import { assertUnreachable } from '#src/base/errors.ts';
 import type { PlannedControllerFault } from './faults.ts';
 import { type RunDifference, isWaitInVain } from './trace.ts';
 import {

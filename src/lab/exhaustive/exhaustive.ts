@@ -1,5 +1,5 @@
 /** The search as an engine of stories: it plays whole runs and visits all states (levels.ts), or takes a sample. */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import type { StoryOutcome } from '#src/lab/story/verdict.ts';
 import { wrapList } from '#src/lab/verdict/text.ts';
@@ -41,7 +41,7 @@ export interface StorySearchOptions extends SimExhaustiveOptions, Pick<LevelOpti
   readonly save: (cause: string, counterexample: object) => Promise<string>;
 }
 
-/** `world` has this one story. Faults: SIM_STORY, LAB_INVARIANT, LAB_LIFECYCLE. */
+/** `world` has this one story. @throws SIM_STORY, LAB_INVARIANT, LAB_LIFECYCLE. */
 export async function searchStory(
   world: ActorsSimWorld,
   story: ActorStory,
@@ -134,7 +134,7 @@ async function searchParts(
     // The whole story has had all runs with one deviation. A part that fails in those needs what was left out.
     const control = await searchLevels(world, part, { ...options, depth: 1, save: () => Promise.resolve('') }).catch(
       (error: unknown) =>
-        PART_REFUSALS.some((code) => isFault(error, code)) ? undefined : Promise.reject(error as Error),
+        PART_REFUSALS.some((code) => isKontikiError(error, code)) ? undefined : Promise.reject(error as Error),
     );
     if (control === undefined || control.findings?.some(isNew) === true) continue;
     const own = await searchLevels(world, part, { ...options, depth: USUAL_DEVIATIONS });

@@ -7,7 +7,7 @@ import type { ObservedObject } from '#src/lab/story/pretended-nodes.ts';
 import type { StoryOutcome } from '#src/lab/story/verdict.ts';
 import { wrapList } from '#src/lab/verdict/text.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import type { EndComparer } from '#src/search/model-checker/reconciler/end-comparison.ts';
 import { ACTOR_STORY_DEFAULTS, type ActorStory } from '#src/search/model-checker/story.ts';

@@ -4,7 +4,7 @@
  * Workers request the next run; this file does not manage processes. Results include only the runs that a single worker would have executed, so they
  * do not depend on the number or speed of workers.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import {
   type Experiment,
   type ExperimentRun,
@@ -82,14 +82,14 @@ export class ExperimentCampaign {
   }
 
   /**
-   * Throws if the experiment has no runs, which would otherwise yield an empty result without an error. Faults:
-   * LAB_NO_RUNS.
+   * Throws if the experiment has no runs, which would otherwise yield an empty result without an error.
+   * @throws LAB_NO_RUNS.
    */
   requireRuns(): void {
     if (this.total > 0) return;
     const { name } = this.experiment;
     const message = `${name} has no runs: 'seeds' is 0, and no run under random faults is asked for; set 'seeds', or 'seeds' under 'safety'`;
-    throw new Fault('LAB_NO_RUNS', message, 'never');
+    throw new KontikiError('LAB_NO_RUNS', message, 'never');
   }
 
   /** Stops giving runs to workers. Runs that have already finished stay in the results. */

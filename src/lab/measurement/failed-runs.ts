@@ -1,5 +1,5 @@
 /** The outcomes of runs that give no figures: whom they blame, and the cause by which they are grouped. Pure. */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import type { Experiment, ExperimentRun, ExperimentRunEnding, ExperimentRunOutcome } from './experiment.ts';
 
@@ -14,7 +14,7 @@ export function failedRunOutcome(
 
 /** Only the errors that are known to come from the user's modules and files are held against them. */
 export function outcomeOfThrownError(run: ExperimentRun, error: unknown): ExperimentRunOutcome {
-  if (!isFault(error))
+  if (!isKontikiError(error))
     return failedRunOutcome(run, 'not-started', (error instanceof Error && error.stack) || errorMessageOf(error));
   if (['LAB_STORY', 'LAB_INVARIANT', 'SIM_STORY'].includes(error.code))
     return { ...failedRunOutcome(run, 'broken-rule', error.message), isMistake: true };

@@ -2,23 +2,24 @@
  * Merges the results of separate executions of one experiment, for example before and after a code change. They become
  * variants of a single result, paired by seed.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { LabVariant } from './experiment.ts';
 import type { ExperimentResults } from './results.ts';
 
 /**
- * Merges the results of several executions of an experiment. Faults: LAB_RESULTS if their simulated conditions differ.
+ * Merges the results of several executions of an experiment.
+ * @throws LAB_RESULTS if their simulated conditions differ.
  */
 export function mergeExperimentResults(
   given: readonly { name: string; results: ExperimentResults }[],
 ): ExperimentResults {
   const all = given.map(({ name, results }, i) => ({ name: ownName(name, i, given), results }));
   const [first] = all;
-  if (first === undefined) throw new Fault('LAB_RESULTS', 'there are no results to compare', 'never');
+  if (first === undefined) throw new KontikiError('LAB_RESULTS', 'there are no results to compare', 'never');
   const { experiment } = first.results;
   for (const { name, results } of all)
     if (JSON.stringify(results.experiment.world) !== JSON.stringify(experiment.world))
-      throw new Fault(
+      throw new KontikiError(
         'LAB_RESULTS',
         `${first.name} and ${name} were measured in different worlds: members, network, disk, load, faults and times must be equal`,
         'never',

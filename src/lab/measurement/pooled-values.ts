@@ -1,5 +1,5 @@
 /** Exact statistics of the values of many runs, which are read run by run and never held together. Pure. */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 
 /** Each call goes through the same values again, in groups such as those of one run. */
 export type ValueGroups = () => Iterable<readonly number[]>;

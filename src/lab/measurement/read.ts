@@ -27,7 +27,7 @@ import { rejectWhatCannotAct } from './variant-limits.ts';
 
 const SEEDS_MAX = 1_000_000;
 
-/** Parses an experiment's file. Faults: LAB_FILE, listing every error with its line. */
+/** Parses an experiment's file. @throws LAB_FILE, listing every error with its line. */
 export function readExperiment(path: string, text: string, subject: LabCapabilities): Experiment {
   const source = new YamlSource(path, text);
   const top = source.root.fields([

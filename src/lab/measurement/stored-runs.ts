@@ -4,7 +4,7 @@ import { type CampaignOptions, ExperimentCampaign } from './campaign.ts';
 import type { Experiment, ExperimentRun, ExperimentRunOutcome, LabVariant } from './experiment.ts';
 import { withTimelineOfFirstSeed } from './run-timeline.ts';
 import type { RunSource } from './worker-pool.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 /** `factors` is for readers that do not know the experiment's file, such as a notebook. */
 export type StoredRun = ExperimentRunOutcome & Pick<LabVariant, 'factors'>;
@@ -105,7 +105,7 @@ export function collectStoredRuns(
     const { factors: _factors, ...outcome } = played[0] ?? copies[0]!;
     const { variant, seed, traceHash } = outcome;
     if (variant !== run.variant.name || seed !== run.seed)
-      throw new Fault(
+      throw new KontikiError(
         'LAB_RESULTS',
         `${keyOfRun(experiment, run).name}.json holds another run: ${variant}, seed ${seed}; remove it`,
         'never',

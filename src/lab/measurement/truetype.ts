@@ -2,7 +2,7 @@
  * Reads a TrueType font far enough to embed it in a PDF: its metrics, its map from characters to glyphs, and a copy with
  * only some glyphs. The layout of the tables is in the OpenType specification 1.9. Pure.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 /** The tables that a PDF reader needs (ISO 32000-1 §9.9). The first three hold hinting programs, and are optional. */
 const HINTING_TABLES = ['cvt ', 'fpgm', 'prep'];
@@ -24,10 +24,10 @@ export class TrueTypeFont {
   readonly #characterMap: DataView;
   readonly #scale: number;
 
-  /** Faults: LAB_FONT, with `path` in its message. */
+  /** @throws LAB_FONT, with `path` in its message. */
   constructor(bytes: Uint8Array, path: string) {
-    const refuse = (why: string): Fault =>
-      new Fault('LAB_FONT', `${path} ${why}; name another .ttf file with --font`, 'never');
+    const refuse = (why: string): KontikiError =>
+      new KontikiError('LAB_FONT', `${path} ${why}; name another .ttf file with --font`, 'never');
     try {
       const view = viewOf(bytes);
       for (let at = 12; at < 12 + 16 * view.getUint16(4); at += 16) {

@@ -1,5 +1,5 @@
 /** Plays the runs of a campaign on several workers, and decides what the death of a worker means for its run. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ExperimentCampaign } from './campaign.ts';
 import type { ExperimentRun, ExperimentRunOutcome } from './experiment.ts';
 import { failedRunOutcome } from './failed-runs.ts';

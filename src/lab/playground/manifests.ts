@@ -1,6 +1,6 @@
 /** Applies a pasted manifest to the playground's cluster, as `kubectl apply --server-side` does. */
 import type { KubeObject } from '#src/api/object.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { nonEmptyTextValidator, mappingValidator } from '#src/base/validators.ts';

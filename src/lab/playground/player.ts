@@ -1,5 +1,5 @@
 /** Plays a run against real time, and obeys the page's commands one at a time. Going back is a replay from the start. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { PlaygroundHost } from './machines.ts';
 import type { PlayerCommand, PlayerFrame, PlayerSpeed, ScenarioProgress } from './messages.ts';
 import { PlaygroundRun } from './playground.ts';

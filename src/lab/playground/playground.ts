@@ -4,7 +4,7 @@
  * Read next: script.ts, player.ts (real time, steps and going back), scenarios.ts, traffic.ts (messages and timers),
  * worker/ (the ports of a browser).
  */
-import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import { describeLiveWrite } from '#src/dashboard/live/actions.ts';
 import { FAULT_BUTTONS } from '#src/dashboard/live/fault-buttons.ts';
@@ -134,7 +134,7 @@ export class PlaygroundRun {
   async act(action: PlaygroundAction): Promise<void> {
     if (action.type === 'apply') readPastedObjects(action.manifest);
     const obstacle = this.#whyImpossible(action);
-    if (obstacle !== undefined) throw new Fault('LAB_CLUSTER', obstacle, 'never');
+    if (obstacle !== undefined) throw new KontikiError('LAB_CLUSTER', obstacle, 'never');
     const actions = [...this.#script.actions.slice(0, this.#performed), { atMs: this.#nowMs, action }];
     this.#script = parsePlaygroundScript({ ...this.#script, actions });
     await this.advanceTo(this.#nowMs);
@@ -267,7 +267,7 @@ export class PlaygroundRun {
       },
       { objects: readPastedObjects(manifest), defaults: this.#host.defaults },
     );
-    if (refusals.length > 0) throw new Fault('LAB_MANIFEST', refusals.join('; '), 'never');
+    if (refusals.length > 0) throw new KontikiError('LAB_MANIFEST', refusals.join('; '), 'never');
   }
 
   #request(node: string, what: string, send: () => Promise<unknown>, { mayFail } = { mayFail: false }): void {
@@ -282,4 +282,5 @@ export class PlaygroundRun {
   }
 }
 
-const noAnswerFrom = (node: string): Fault => new Fault('LAB_CLUSTER', `${node} does not answer`, 'elsewhere');
+const noAnswerFrom = (node: string): KontikiError =>
+  new KontikiError('LAB_CLUSTER', `${node} does not answer`, 'elsewhere');

@@ -7,7 +7,7 @@ import { Agent, request } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { createSecureContext } from 'node:tls';
 import type { KubeObject } from '#src/api/object.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { TestbedApiClient } from '#src/lab/controllers/stage.ts';
 
 export interface LabApiRequest {
@@ -52,14 +52,14 @@ export class LabApiConnection implements TestbedApiClient {
     return request({ ...to, method, path, headers: { ...headers, ...length }, signal }).end(body);
   }
 
-  /** Sends a request and resolves with the response stream. Faults: LAB_CLUSTER. */
+  /** Sends a request and resolves with the response stream. @throws LAB_CLUSTER. */
   open(asked: LabApiRequest): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
       this.begin(asked)
         .on('response', resolve)
         .on('error', (error) => {
           const message = `the experiment's cluster does not answer ${asked.method} ${asked.path}: ${errorMessageOf(error)}`;
-          reject(new Fault('LAB_CLUSTER', message, 'later', error));
+          reject(new KontikiError('LAB_CLUSTER', message, 'later', error));
         });
     });
   }
@@ -75,15 +75,15 @@ export class LabApiConnection implements TestbedApiClient {
     return { code: answer.statusCode ?? 0, body: await json(answer) };
   }
 
-  /** Like `send`, for a request that must succeed. Faults: LAB_CLUSTER. */
+  /** Like `send`, for a request that must succeed. @throws LAB_CLUSTER. */
   async require<T>(...asked: Parameters<TestbedApiClient['send']>): Promise<T> {
     const { code, body } = await this.send(...asked);
     if (code < 300) return body as T;
     const message = `the experiment's cluster refuses ${asked[0]} ${asked[1]}: ${(body as { message?: string }).message}`;
-    throw new Fault('LAB_CLUSTER', message, 'never');
+    throw new KontikiError('LAB_CLUSTER', message, 'never');
   }
 
-  /** Returns the items of a list. Faults: LAB_CLUSTER. */
+  /** Returns the items of a list. @throws LAB_CLUSTER. */
   async list<T>(path: string): Promise<T[]> {
     return (await this.require<{ items: T[] }>('GET', path)).items;
   }

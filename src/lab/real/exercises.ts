@@ -4,7 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { readYamlFile } from '#src/host/user-files.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { ExperimentCampaign } from '#src/lab/measurement/campaign.ts';
 import {
   disqualifyingOutcome,

@@ -18,7 +18,7 @@ import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
 import type { StoryFiles } from '#src/lab/story/read-manifests.ts';
 import { readMeasuredStory } from '#src/lab/story/read.ts';
 import { SITE_FAULTS } from '#src/sim/sites/site-faults.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { UsageError } from '#src/local/usage-error.ts';
 import { isCourseProgramName } from '#src/lab/simulated/course-programs.ts';
 import { decodeText } from '#src/base/text.ts';
@@ -35,8 +35,8 @@ const WORKLOAD_SETTINGS = {
 } as const;
 
 /**
- * Reads and validates an experiment file. `onFile` is called for each file that the experiment refers to. Faults:
- * UsageError if the file cannot be read; LAB_FILE, listing all errors in it.
+ * Reads and validates an experiment file. `onFile` is called for each file that the experiment refers to.
+ * @throws UsageError if the file cannot be read; LAB_FILE, listing all errors in it.
  */
 export async function loadExperimentFile(path: string, onFile?: (path: string) => void): Promise<Experiment> {
   let text: string;
@@ -70,7 +70,7 @@ export function experimentPath(given: string): string {
     : given;
 }
 
-/** Parses an experiment from text; paths in it are relative to `path`. Faults: LAB_FILE. */
+/** Parses an experiment from text; paths in it are relative to `path`. @throws LAB_FILE. */
 export function parseExperimentText(path: string, text: string, onFile?: (path: string) => void): Experiment {
   const kind = experimentKindOf(text);
   if (kind !== 'measurement') throw new UsageError(`${path} is ${EXPERIMENT_KINDS[kind]}; only 'lab run' plays it`);
@@ -122,7 +122,7 @@ export function resolveExperimentFile(path: string, name: string): string | unde
   return (found.split(sep).includes('node_modules') ? [built, found] : [found, built]).find((one) => existsSync(one));
 }
 
-/** The text of a file that an experiment names. Faults: UsageError. */
+/** The text of a file that an experiment names. @throws UsageError. */
 export function readExperimentFileText(path: string): string {
   try {
     return readTextFile(path);

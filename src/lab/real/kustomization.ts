@@ -13,7 +13,7 @@ const BUILDERS = [
 const BUILD_MS_MAX = 120_000;
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
 
-/** Returns the manifests as YAML; undefined if the path is neither a kustomization nor its folder. Faults: UsageError. */
+/** Returns the manifests as YAML; undefined if the path is neither a kustomization nor its folder. @throws UsageError. */
 export function buildKustomization(path: string): string | undefined {
   const folder = kustomizationFolderOf(path);
   if (folder === undefined) return undefined;

@@ -1,5 +1,5 @@
 /** Tells an experiment's user that its images need a container engine, before the failure looks like a mistake in the file. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { hostProgramOf } from '#src/base/process-runtime.ts';
 import { isDemoImage } from '#src/base/demo-image.ts';
@@ -19,14 +19,15 @@ interface Container {
 
 /**
  * Checks the Pod templates anywhere in `manifests`. Without an engine, a container can still run a program of this
- * machine; the result is then what to say if a further program turns out to be missing. Faults: CLI_NO_ENGINE.
+ * machine; the result is then what to say if a further program turns out to be missing.
+ * @throws CLI_NO_ENGINE.
  */
 export async function requireEngineForImages(manifests: unknown): Promise<string | undefined> {
   const engine = await detectContainerEngine();
   if (engine.version !== undefined) return undefined;
   const advice = `Docker (${engine.text}); ${howToGetDocker({ isForbidden: engine.forbidden })}`;
   const needy = containersIn(manifests).find((container) => !canRunOnHost(container));
-  if (needy !== undefined) throw new Fault('CLI_NO_ENGINE', `the image ${needy.image} needs ${advice}`, 'never');
+  if (needy !== undefined) throw new KontikiError('CLI_NO_ENGINE', `the image ${needy.image} needs ${advice}`, 'never');
   return `Pods run this machine's programs, because images need ${advice}`;
 }
 

@@ -13,7 +13,7 @@ import { REPLICA_TRIPS, RequestLog, type RequestResult } from '#src/lab/measurem
 import { keyedReadOptions } from '#src/sim/cores/host.ts';
 import { VOTERS_MAX } from '#src/consensus/raft/configuration.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { decodeTextValue, encodeTextValue } from '#src/sim/consensus/clients.ts';
 import type { RaftGroupProcess } from '#src/sim/consensus/group-state.ts';
 import type { SimRaftGroup } from '#src/sim/consensus/group.ts';
@@ -183,7 +183,7 @@ export class RaftGroupLoadGenerator {
           // The member does not know the timeout of its client.
           ask(asked.replica, timeoutMs === undefined ? leftMs : Math.max(leftMs, PATIENT_CLIENT_MS)).then(
             (value) => answer(kind === 'read' ? valueBytes : 0, () => end(() => done(value))),
-            (error: unknown) => answer(0, () => refused(isFault(error) ? error.code : undefined)),
+            (error: unknown) => answer(0, () => refused(isKontikiError(error) ? error.code : undefined)),
           );
         });
       const { work } = group.network;

@@ -15,7 +15,7 @@ import {
 import { drain, passWindow, type RunClock, warmUp, whyLeaderIsAnother } from '#src/lab/measurement/phases.ts';
 import { CheckedStoryRun } from '#src/lab/story/checked-run.ts';
 import { STORY_MACHINE } from '#src/lab/story/simulated-nodes.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { measureFaults } from '#src/lab/measurement/fault-measures.ts';
 import { measureRecovery } from '#src/lab/measurement/overload.ts';
 import { buildRunTimeline } from '#src/lab/measurement/run-timeline.ts';
@@ -50,7 +50,7 @@ type Measured = Omit<
   'variant' | 'seed' | 'ending' | 'why' | 'virtualMs' | 'worldHash' | 'traceHash'
 >;
 
-/** Runs an experiment with complete simulated nodes. Faults: LAB_LIFECYCLE, LAB_STORY, LAB_CLUSTER. */
+/** Runs an experiment with complete simulated nodes. @throws LAB_LIFECYCLE, LAB_STORY, LAB_CLUSTER. */
 export async function runFullNodeExperiment(
   run: ExperimentRun,
   modules: VariantModules,
@@ -142,7 +142,7 @@ async function measure(
     onPostponed: (byMs) => observed?.postpone?.(byMs),
   });
   const whyNotStarted = whyLeaderIsAnother(world, meter.leader) ?? unready;
-  if (whyNotStarted !== undefined && !isBroken()) throw new Fault('LAB_CLUSTER', whyNotStarted, 'never');
+  if (whyNotStarted !== undefined && !isBroken()) throw new KontikiError('LAB_CLUSTER', whyNotStarted, 'never');
 
   const beganMs = sim.world.nowMs();
   for (const one of [meter, cluster.waterfall]) one?.begin();

@@ -1,5 +1,5 @@
 /** Gives a simulated replica a node's handover from a slow leader, which decides what a slow disk or link costs. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createSlowLeaderMonitor } from '#src/cluster/slow-leader.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { RaftGroupProcess } from '#src/sim/consensus/group-state.ts';
@@ -12,7 +12,7 @@ export function watchLeaderSpeed(group: SimRaftGroup, process: RaftGroupProcess 
     membership: replica.members,
     ask(member) {
       const other = group.nodes.get(member)?.process?.replica;
-      if (other === undefined) return Promise.reject(new Fault('SIM_DOWN', `${member} is down`, 'later'));
+      if (other === undefined) return Promise.reject(new KontikiError('SIM_DOWN', `${member} is down`, 'later'));
       return Promise.resolve(other.members.status());
     },
     // Work takes no time here, so the measurements need no correction for a busy thread.

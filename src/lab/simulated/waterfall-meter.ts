@@ -1,6 +1,6 @@
 /** Collects the records of one run on simulated or real nodes, and turns them into its measures and waterfalls. */
 import type { Deployment } from '#src/api/objects/workloads.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { RecordedCall, RecordedStep } from '#src/base/recorded-steps.ts';
 import { StepRecorder } from '#src/node/step-recorder.ts';
@@ -69,11 +69,11 @@ export class WaterfallMeter {
     };
   }
 
-  /** Faults: LAB_WATERFALL if the run has more records than can be kept. */
+  /** @throws LAB_WATERFALL if the run has more records than can be kept. */
   measures({ settings }: Pick<LabVariant, 'settings'>): WaterfallMeasures {
     if (this.#isFull) {
       const message = `a run with 'pods.waterfall' has more than ${RECORDED_STEPS_MAX} steps; use fewer Pods, rollouts or starts`;
-      throw new Fault('LAB_WATERFALL', message, 'never');
+      throw new KontikiError('LAB_WATERFALL', message, 'never');
     }
     const records = new CausalRecords(this.#steps, Number(settings['cacheLagMs'] ?? 0));
     const divide = createWaitDivider(records);

@@ -1,5 +1,5 @@
 /** One run of a story that has become a measurement: it keeps its nodes, faults and checks, and its steps are timed. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ExperimentRun } from '#src/lab/measurement/experiment.ts';
 import { type ExperimentCluster, FOUNDING_MS } from '#src/lab/simulated/nodes/cluster.ts';
 import { type NodeWorkload, workloadOfStory } from '#src/lab/simulated/nodes/workloads.ts';
@@ -19,7 +19,7 @@ export class CheckedStoryRun {
   #witness: NodesRun | undefined;
   #isPlayed = false;
 
-  /** Call it before the cluster is founded. `invariants` is their module's default export. Faults: LAB_INVARIANT, SIM_STORY. */
+  /** Call it before the cluster is founded. `invariants` is their module's default export. @throws LAB_INVARIANT, SIM_STORY. */
   constructor(cluster: ExperimentCluster, run: ExperimentRun, invariants: unknown) {
     const { setup, steps, checked } = run.world.story!;
     const story = { ...checked!, setup, steps, without: (run.variant.without ?? []) as ActorStory['without'] };
@@ -71,12 +71,12 @@ export class CheckedStoryRun {
     };
   }
 
-  /** Faults: LAB_INVARIANT, LAB_CLUSTER. */
+  /** @throws LAB_INVARIANT, LAB_CLUSTER. */
   judge(): StoryJudgement {
     const { tally } = this.#setup;
     const [finding] = this.#witness!.judge();
     if (finding === undefined && !this.#isPlayed)
-      throw new Fault('LAB_CLUSTER', "the story had not come to its end; raise 'duration'", 'never');
+      throw new KontikiError('LAB_CLUSTER', "the story had not come to its end; raise 'duration'", 'never');
     return {
       story: { checks: tally.checks(), doubts: tally.doubts(), accepted: [...tally.accepted.keys()] },
       ...(finding && { ending: 'unsafe', why: [finding.message, ...(finding.lines ?? [])], cause: finding.cause }),

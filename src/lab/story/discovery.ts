@@ -1,7 +1,7 @@
 /**
  * Resolves a kind or a name such as `deploy` to its API resource, as kubectl does. Results are cached for later runs.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { TestbedApiClient, TestbedClock } from '#src/lab/controllers/stage.ts';
 
 /** The longest wait for a new CustomResourceDefinition to be served. */
@@ -32,7 +32,7 @@ export class ResourceDiscovery {
 
   /**
    * Finds the resource named by `word`. Without `apiVersion`, `word` may end in its group: `widgets.example.com`.
-   * Faults: LAB_STORY.
+   * @throws LAB_STORY.
    */
   async find(cluster: Cluster, word: string, apiVersion?: string): Promise<DiscoveredResource> {
     const key = `${word} ${apiVersion}`;
@@ -42,7 +42,7 @@ export class ResourceDiscovery {
       else if (cluster.time.nowMs() < endMs) await cluster.time.sleep(RETRY_MS);
       else {
         const what = apiVersion === undefined ? `'${word}'` : `'${word}' in ${apiVersion}`;
-        throw new Fault('LAB_STORY', `the cluster has no kind ${what}; ${this.#remedy}`, 'never');
+        throw new KontikiError('LAB_STORY', `the cluster has no kind ${what}; ${this.#remedy}`, 'never');
       }
     }
     return this.#found.get(key)!;

@@ -1,6 +1,6 @@
 /** Translates the names and forms that stories had up to 0.7.0. Nothing behind the reader knows them. */
 import type { KubeObject } from '#src/api/object.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { YamlField } from '#src/lab/fields.ts';
 import type { StoryInvariant } from '#src/sim/story/invariants.ts';
 import { manifestsOfStory, type StoryStep, titleOfObject } from '#src/sim/story/steps.ts';

@@ -113,7 +113,7 @@ export class StoryWalk {
       this.#asked.getOrInsert(key, []).push(after?.metadata?.deletionTimestamp === undefined ? after : undefined);
   }
 
-  /** Faults: LAB_INVARIANT. */
+  /** @throws LAB_INVARIANT. */
   ask(checks: StoryChecks, { isQuiet }: { isQuiet: boolean }): StoryAnswer[] {
     const view = this.#view(isQuiet);
     const own = this.#isEstablished ? checks.askInvariants(view, () => [...this.objects.values()]) : [];

@@ -2,7 +2,7 @@
  * The workload of a measurement on whole nodes, simulated or real: takes the steps of a story in turn, and times each.
  * Read next: pods-story.ts (the story of `pods`), running-checks.ts and checked-run.ts (the two ways to check one).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ExperimentRun, MeasuredStorySpec, RunMeasures } from '#src/lab/measurement/experiment.ts';
 import { isServingPod } from '#src/search/model-checker/guarantees.ts';
 import { LANE_KINDS } from '#src/search/model-checker/objects.ts';
@@ -148,16 +148,16 @@ export class MeasuredStory {
     await this.#player.followAwaitedDeletions(this.#spec.steps);
   }
 
-  /** Applies `setup`, and waits until it has converged. Faults: LAB_STORY, LAB_CLUSTER. */
+  /** Applies `setup`, and waits until it has converged. @throws LAB_STORY, LAB_CLUSTER. */
   async setUp(): Promise<void> {
     await this.follow();
     await this.#player.createNamespacesOf(this.#spec);
     await this.#player.take({ do: 'apply', objects: this.#spec.setup }, 'setup');
     const { setupLimit } = this.#spec;
     if (await this.#until(() => this.#hasConverged(), setupLimit?.ms ?? STORY_SETUP_MS)) return;
-    if (setupLimit !== undefined) throw new Fault('LAB_CLUSTER', setupLimit.why, 'later');
+    if (setupLimit !== undefined) throw new KontikiError('LAB_CLUSTER', setupLimit.why, 'later');
     const waiting = titleOfObject(findUnconverged([...this.cluster.objects.values()]) ?? {});
-    throw new Fault(
+    throw new KontikiError(
       'LAB_CLUSTER',
       `${waiting} of 'setup' is not ready after ${STORY_SETUP_MS / 1000} s; check its images, and that its Pods fit`,
       'later',
@@ -307,7 +307,7 @@ export class MeasuredStory {
     const isMet = await this.#until(() => isCaughtUp() && whatWaitLacks(step, select()) === undefined, step.timeoutMs);
     // The run is not measured, since the step's time would be that of no deletion.
     if (isMet && awaitsDeletion(step) && !(await this.#player.hasSeenTargetOf(step)))
-      throw new Fault('LAB_WAIT', describeUnseenDeletion(step, this.#spec.steps), 'never');
+      throw new KontikiError('LAB_WAIT', describeUnseenDeletion(step, this.#spec.steps), 'never');
     return isMet;
   }
 

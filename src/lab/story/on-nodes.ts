@@ -7,7 +7,7 @@ import { AUTOSCALER_SYNC_PERIOD_MS } from '#actors/autoscaler/autoscalers.ts';
 import { isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { TestbedClock } from '#src/lab/controllers/stage.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import { DEFAULT_STABILIZATION_SECONDS } from '#src/search/model-checker/autoscaler-guarantees.ts';
@@ -69,7 +69,7 @@ export interface StoryRunSetup {
   readonly tally: StoryTally;
 }
 
-/** Returns the first finding of each cause. Faults: LAB_STORY and LAB_INVARIANT for a mistake, LAB_CLUSTER for an accident. */
+/** Returns the first finding of each cause. @throws LAB_STORY and LAB_INVARIANT for a mistake, LAB_CLUSTER for an accident. */
 export async function playStoryOnNodes(nodes: StoryNodes, setup: StoryRunSetup): Promise<LabFinding[]> {
   const failure = Promise.withResolvers<never>();
   const { started, stop } = startStoryOnNodes(nodes, setup, failure.reject);
@@ -195,7 +195,7 @@ export class NodesRun {
   async #await(take: () => Promise<void>): Promise<CheckAnswer> {
     const answer = await take().then(
       () => HOLDS,
-      (error: unknown) => (isFault(error, 'LAB_WAIT') ? broken(error.message) : Promise.reject(error as Error)),
+      (error: unknown) => (isKontikiError(error, 'LAB_WAIT') ? broken(error.message) : Promise.reject(error as Error)),
     );
     this.#wait = { rule: WAITS, answer };
     return answer;
@@ -224,7 +224,7 @@ export class NodesRun {
       const { revision } = cluster;
       const fault = this.#injector.inject({ kind: 'kill', victims: ['leader'], lastsMs: 1000, awaitsSuccessor: true });
       await this.#until(() => fault.isOver, BUSY_MS_MAX);
-      if (!fault.isOver) throw new Fault('LAB_CLUSTER', 'the killed leader has got no successor', 'later');
+      if (!fault.isOver) throw new KontikiError('LAB_CLUSTER', 'the killed leader has got no successor', 'later');
       if (fault.effect === 'acted') this.#marks.push({ revision, what, text: 'the leader is killed' });
     } else if (what === 'lostNodes') {
       const kept = Array.from({ length: story.nodes }, (_, at) => storyNodeName(at)).filter(
@@ -297,7 +297,7 @@ export class NodesRun {
       if ((await this.#recorder.isCaughtUp()) && cluster.changedAtMs === changedAtMs)
         return this.#mark({ what: 'rest', text: 'all is at rest', restedMs });
     }
-    throw new Fault(
+    throw new KontikiError(
       'LAB_CLUSTER',
       `the cluster does not come to rest: ${titleOfObject({ ...cluster.lastChanged })} keeps changing`,
       'later',

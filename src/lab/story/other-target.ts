@@ -1,6 +1,6 @@
 /** Prepares the story of a finding for whole nodes, which may be another target than the one that found it. */
 import type { ActorStep } from '#src/search/model-checker/steps.ts';
-import { type ActorFaultCounts, type ActorStory, storyFault } from '#src/search/model-checker/story.ts';
+import { type ActorFaultCounts, type ActorStory, storyError } from '#src/search/model-checker/story.ts';
 import { STORY_FAULT_COUNTERS, whyEngineRefuses } from './engines.ts';
 
 const FAULT_STEPS: Record<keyof ActorFaultCounts, readonly ActorStep['do'][]> = {
@@ -14,7 +14,7 @@ const FAULT_STEPS: Record<keyof ActorFaultCounts, readonly ActorStep['do'][]> = 
   lostNodes: ['lose-node'],
 };
 
-/** With the `steps` of a counterexample, only the faults that it has needed remain. Faults: SIM_STORY. */
+/** With the `steps` of a counterexample, only the faults that it has needed remain. @throws SIM_STORY. */
 export function storyForNodes(
   story: ActorStory,
   target: 'simulator' | 'local',
@@ -23,7 +23,7 @@ export function storyForNodes(
   const faults = { ...story.faults };
   const needs = (part: 'fields' | 'steps' | 'faults', name: string): void => {
     if (whyEngineRefuses(target, part, name) !== undefined)
-      throw storyFault(story, `this finding needs '${name}', which --target ${target} does not take`);
+      throw storyError(story, `this finding needs '${name}', which --target ${target} does not take`);
   };
   for (const [name, counter] of Object.entries(STORY_FAULT_COUNTERS)) {
     if (steps !== undefined) faults[counter] = steps.filter((step) => FAULT_STEPS[counter].includes(step.do)).length;

@@ -3,7 +3,7 @@ import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { computeApplyPatch } from '#src/api/patch/apply-patch.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { describeStuckDrain, evictionOf, type EvictionRefusal, isDrainedFrom } from '#src/sim/story/drain.ts';
 import {
   awaitsDeletion,
@@ -57,13 +57,13 @@ export class StoryPlayer {
     this.#parts = parts;
   }
 
-  /** Faults: LAB_STORY, and LAB_WAIT for a `wait` or `drain` in vain. Their messages begin with `place`. */
+  /** @throws LAB_STORY, and LAB_WAIT for a `wait` or `drain` in vain. Their messages begin with `place`. */
   async take(step: StoryStep, place: string): Promise<void> {
     try {
       await this.#take(step);
     } catch (error) {
-      const isOfStep = isFault(error) && ['LAB_STORY', 'LAB_WAIT'].includes(error.code);
-      throw isOfStep ? new Fault(error.code, `${place}: ${error.message}`, 'never') : error;
+      const isOfStep = isKontikiError(error) && ['LAB_STORY', 'LAB_WAIT'].includes(error.code);
+      throw isOfStep ? new KontikiError(error.code, `${place}: ${error.message}`, 'never') : error;
     }
   }
 
@@ -145,7 +145,7 @@ export class StoryPlayer {
       }
       const patienceMs = this.#parts.patienceMs?.() ?? WAIT_MS;
       if (time.nowMs() > this.#lastProgressMs(beganMs) + patienceMs)
-        throw new Fault('LAB_WAIT', `${lack} after ${patienceMs / 1000}s`, 'never');
+        throw new KontikiError('LAB_WAIT', `${lack} after ${patienceMs / 1000}s`, 'never');
       await time.sleep(EVICTION_RETRY_MS);
       left = (await list()).filter(({ metadata }) => uids.has(metadata.uid));
     }
@@ -180,10 +180,10 @@ export class StoryPlayer {
     listeners.add(look);
     for (; time.nowMs() <= sinceMs() + timeoutMs; await time.sleep(POLL_MS)) if (lack === undefined) break;
     listeners.delete(look);
-    if (lack !== undefined) throw new Fault('LAB_WAIT', `${lack} after ${timeoutMs / 1000}s`, 'never');
+    if (lack !== undefined) throw new KontikiError('LAB_WAIT', `${lack} after ${timeoutMs / 1000}s`, 'never');
   }
 
-  /** Returns a function that lists the objects which a step means at that moment. Faults: LAB_STORY. */
+  /** Returns a function that lists the objects which a step means at that moment. @throws LAB_STORY. */
   async selectorOf(step: StepTarget): Promise<() => ObservedObject[]> {
     const isMeant = await this.#matcherOf(step);
     return () => [...this.#cluster.objects.values()].filter(isMeant);
@@ -223,7 +223,11 @@ export class StoryPlayer {
   async #require(step: StepTarget): Promise<ObservedObject[]> {
     const objects = (await this.selectorOf(step))();
     if (objects.length > 0) return objects;
-    throw new Fault('LAB_STORY', `no ${step.target} matches in the namespace ${step.namespace ?? 'default'}`, 'never');
+    throw new KontikiError(
+      'LAB_STORY',
+      `no ${step.target} matches in the namespace ${step.namespace ?? 'default'}`,
+      'never',
+    );
   }
 
   async #paths(step: StepTarget): Promise<string[]> {
@@ -244,5 +248,5 @@ export class StoryPlayer {
 
 function objectOf({ code, body }: { code: number; body: unknown }): KubeObject {
   if (code < 300) return body as KubeObject;
-  throw new Fault('LAB_STORY', `the API answers ${code}: ${(body as { message?: string }).message}`, 'never');
+  throw new KontikiError('LAB_STORY', `the API answers ${code}: ${(body as { message?: string }).message}`, 'never');
 }

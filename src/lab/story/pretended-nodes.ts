@@ -5,7 +5,7 @@
  */
 import { type ConditionLike, deepEqual, formatTime, type ObjectMeta } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isSamePodStatus } from '#src/kubelet/pod/status.ts';
 import { restartsAfterExit } from '#src/kubelet/pod/tracked.ts';
 import type { TestbedApiClient, TestbedClock } from '#src/lab/controllers/stage.ts';
@@ -122,7 +122,7 @@ export class FakeNodes<T extends ObservedObject = ObservedObject> {
       status: { capacity: resources, allocatable: resources, conditions: this.#conditions(HEALTHY) },
     });
     const { message, metadata } = body as ObservedObject & { message?: string };
-    if (code !== 201) throw new Fault('LAB_STORY', `the node ${name} was refused: ${message}`, 'never');
+    if (code !== 201) throw new KontikiError('LAB_STORY', `the node ${name} was refused: ${message}`, 'never');
     this.#live.add(name);
     // A Pod may have been bound to the node before the response arrived.
     this.tendAll();

@@ -1,5 +1,5 @@
 /** Plays a measurement's story under random faults and with all checks, before a changed controller is measured. */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { ExperimentRun, ExperimentRunOutcome, ExperimentWorld } from '#src/lab/measurement/experiment.ts';
 import { StoryChecks } from '#src/search/model-checker/checks.ts';
 import { ACTOR_STORY_DEFAULTS, type ActorStory, NO_ACTOR_FAULTS } from '#src/search/model-checker/story.ts';
@@ -23,7 +23,7 @@ export interface RandomRunHost {
   invariants: unknown;
 }
 
-/** A finding counts only if the built-in controllers do not have it under the same seed. Faults: those of a story. */
+/** A finding counts only if the built-in controllers do not have it under the same seed. @throws those of a story. */
 export async function playStoryWithRandomFaults(
   run: ExperimentRun,
   host: RandomRunHost,
@@ -60,8 +60,8 @@ export async function playStoryWithRandomFaults(
 }
 
 function withWayOut(error: unknown): never {
-  if (!isFault(error, 'LAB_CLUSTER') && !isFault(error, 'LAB_STORY')) throw error;
-  throw new Fault(
+  if (!isKontikiError(error, 'LAB_CLUSTER') && !isKontikiError(error, 'LAB_STORY')) throw error;
+  throw new KontikiError(
     'LAB_CLUSTER',
     `${errorMessageOf(error)}; 'safety: { seeds: 0 }' measures without these runs`,
     'never',

@@ -2,7 +2,7 @@
 import { decodeObjectOfKind } from '#src/api/decode.ts';
 import { findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import type { YamlField, YamlSource } from '#src/lab/fields.ts';
 import type { StoryEngine } from './engines.ts';

@@ -1,7 +1,7 @@
 /** Reads the steps of a story. */
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import { parseQuantity, quantityMilliValue } from '#src/api/quantity.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { YamlField } from '#src/lab/fields.ts';
 import { LOADED_KINDS } from '#src/sim/story/load.ts';
 import { CASCADES, type StepTarget, type StoryStep } from '#src/sim/story/steps.ts';

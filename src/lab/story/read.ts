@@ -71,7 +71,7 @@ export function readStoryFaults(field: YamlField, engine: StoryEngine): Map<stri
   return faults;
 }
 
-/** Reads each document of a file as one story of Kontiki's own controllers. Faults: LAB_FILE. */
+/** Reads each document of a file as one story of Kontiki's own controllers. @throws LAB_FILE. */
 export function readStories(
   { path, text }: { path: string; text: string },
   reading: { engine: StoryTarget; files: StoryFiles },

@@ -1,5 +1,5 @@
 /** Follows a cluster through its API while servers fail, and keeps every change for the checks. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import type { TestbedApiClient, TestbedClock, TestbedWatchEvent } from '#src/lab/controllers/stage.ts';
 import type { ExperimentApi } from '#src/lab/simulated/experiment-api.ts';
@@ -57,7 +57,7 @@ export class StoryRecorder {
     this.cluster = new ObservedCluster({ time, api: { send: (...request) => this.#send(...request) } });
   }
 
-  /** Faults: LAB_STORY for an unknown kind, LAB_CLUSTER. */
+  /** @throws LAB_STORY for an unknown kind, LAB_CLUSTER. */
   async follow(word: string, apiVersion?: string): Promise<void> {
     const { base, name, kind } = await this.discovery.find(this.cluster, word, apiVersion);
     const path = `${base}/${name}`;
@@ -176,4 +176,4 @@ export class StoryRecorder {
   }
 }
 
-const accident = (message: string): Fault => new Fault('LAB_CLUSTER', message, 'later');
+const accident = (message: string): KontikiError => new KontikiError('LAB_CLUSTER', message, 'later');

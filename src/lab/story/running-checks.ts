@@ -31,7 +31,7 @@ export class RunningChecks {
   #marks: StoryMark[] = [];
   #moment = "during 'setup'";
 
-  /** Faults: SIM_STORY for a wrong name in `waive`. */
+  /** @throws SIM_STORY for a wrong name in `waive`. */
   constructor(
     { setup, steps }: MeasuredStorySpec,
     { waive = [], without = [] }: { waive?: readonly string[] | undefined; without?: readonly string[] | undefined },

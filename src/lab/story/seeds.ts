@@ -1,5 +1,5 @@
 /** Plays a story on whole nodes once for each seed, and gathers the evidence of all runs. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isExperimentMistake } from '#src/lab/verdict/mistakes.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import { StoryChecks } from '#src/search/model-checker/checks.ts';

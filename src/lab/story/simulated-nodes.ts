@@ -1,5 +1,5 @@
 /** A story's cluster in the simulator: three servers, and an agent with its real kubelet for each of the story's nodes. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { readExperiment } from '#src/lab/measurement/read.ts';
 import { ExperimentCluster } from '#src/lab/simulated/nodes/cluster.ts';
 import { createNodeFaultTarget } from '#src/lab/simulated/nodes/faults.ts';
@@ -21,7 +21,7 @@ interface SimulatedStoryHost {
   signal?: AbortSignal;
 }
 
-/** Faults: those of `playStoryOnNodes`, and LAB_LIFECYCLE. */
+/** @throws those of `playStoryOnNodes`, and LAB_LIFECYCLE. */
 export async function playStoryOnSimulatedNodes(
   setup: StoryRunSetup,
   { settle, lifecycle, signal }: SimulatedStoryHost,
@@ -49,9 +49,9 @@ export async function playStoryOnSimulatedNodes(
     );
   });
   await cluster.replicas.close();
-  for (const why of moduleFaults) throw new Fault('LAB_LIFECYCLE', why, 'never');
+  for (const why of moduleFaults) throw new KontikiError('LAB_LIFECYCLE', why, 'never');
   if (ended !== undefined && sim.violations.length === 0) return await ended;
-  throw new Fault('LAB_CLUSTER', `a part of Kontiki has failed: ${sim.violations[0]?.message}`, 'never');
+  throw new KontikiError('LAB_CLUSTER', `a part of Kontiki has failed: ${sim.violations[0]?.message}`, 'never');
 }
 
 /** Call it before the cluster is founded. */

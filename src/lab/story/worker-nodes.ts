@@ -4,7 +4,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { type ActorStory, storyNodeName } from '#src/search/model-checker/story.ts';
 import { manifestsOfStory, titleOfObject } from '#src/sim/story/steps.ts';
 import { buildStoryVolume } from '#src/sim/story/volumes.ts';
@@ -14,7 +14,7 @@ import type { ObservedCluster } from './observed.ts';
 export const STORY_SERVER_LABELS = { [HOSTNAME_LABEL]: storyNodeName(0) };
 const SERVER_TAINT = { key: 'kontiki/story-server', effect: 'NoSchedule' } as const;
 
-/** Such a Pod would have three more nodes than the story says. A DaemonSet is meant for all. Faults: LAB_STORY. */
+/** Such a Pod would have three more nodes than the story says. A DaemonSet is meant for all. @throws LAB_STORY. */
 export function refusePodsForServers(story: ActorStory): void {
   if (story.pods === 'real') return;
   for (const object of manifestsOfStory(story)) {
@@ -22,17 +22,17 @@ export function refusePodsForServers(story: ActorStory): void {
     const tolerations = [(spec?.template?.spec ?? spec)?.tolerations].flat();
     if (object.kind === 'DaemonSet' || !tolerations.some((one) => one && toleratesTaint(one, SERVER_TAINT))) continue;
     const why = `${titleOfObject(object)} tolerates every taint, so its Pods could run on the servers`;
-    throw new Fault('LAB_STORY', `${why}; give the toleration a key, or use --target exhaustive`, 'never');
+    throw new KontikiError('LAB_STORY', `${why}; give the toleration a key, or use --target exhaustive`, 'never');
   }
 }
 
-/** Faults: LAB_CLUSTER. */
+/** @throws LAB_CLUSTER. */
 export async function taintServers(cluster: ObservedCluster, servers: readonly string[]): Promise<void> {
   const spec = { taints: [SERVER_TAINT] };
   for (const name of servers) {
     const { code } = await cluster.send('PATCH', `/api/v1/nodes/${name}`, { spec }, 'application/merge-patch+json');
     if (code !== 200)
-      throw new Fault('LAB_CLUSTER', `the taint of the server ${name} was answered with ${code}`, 'later');
+      throw new KontikiError('LAB_CLUSTER', `the taint of the server ${name} was answered with ${code}`, 'later');
   }
 }
 

@@ -1,6 +1,6 @@
 /** Adds causes to the field `accept` of an experiment's text, and leaves the rest of it as the user wrote it. Pure. */
 import { Document, isMap, isScalar, isSeq, parseDocument, type Pair, type ParsedNode, Scalar, YAMLSeq } from 'yaml';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { LabFinding } from './verdict.ts';
 
 const COMMENT_CHARACTERS_MAX = 110;

@@ -1,5 +1,5 @@
 /** Tells an error that is the user's mistake from one that is an accident of ours. Neither is a finding. */
-import { isFault, errorMessageOf } from '#src/base/fault.ts';
+import { isKontikiError, errorMessageOf } from '#src/base/errors.ts';
 import { OUTCOME_EXIT_CODES, decideVerdict, type LabVerdict } from './verdict.ts';
 
 const MISTAKES = [
@@ -21,7 +21,7 @@ const MISTAKES = [
   'CONFIG_INVALID',
 ];
 
-export const isExperimentMistake = (error: unknown): boolean => MISTAKES.some((code) => isFault(error, code));
+export const isExperimentMistake = (error: unknown): boolean => MISTAKES.some((code) => isKontikiError(error, code));
 
 export const exitCodeOfLabError = (error: unknown): number =>
   OUTCOME_EXIT_CODES[isExperimentMistake(error) ? 'mistake' : 'not-judged'];

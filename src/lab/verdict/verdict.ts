@@ -3,7 +3,7 @@
  * that into an outcome. Pure.
  * Read next: text.ts, junit.ts and html.ts (its forms); src/cli/lab/verdict-writer.ts (which writes them).
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import { type CheckCount, sumCheckCounts } from '#src/sim/check.ts';
 

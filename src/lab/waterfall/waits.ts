@@ -1,5 +1,5 @@
 /** Divides the time of a chain of calls into waits, without gaps or overlaps. Pure. */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { RecordedCall, StepTime } from '#src/base/recorded-steps.ts';
 import { actorOfCall, type CausalRecords, isEarlier } from './causes.ts';
 import type { WaitKind, WaterfallWait } from './waterfall.ts';

@@ -4,7 +4,7 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
 import { createPrng, type Prng } from '#src/sim/random.ts';
 import { createEventTraceHash, type EventTraceHash } from '#src/sim/state-checks.ts';

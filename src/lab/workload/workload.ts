@@ -6,7 +6,7 @@
  * Read next: play.ts.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createPrng } from '#src/sim/random.ts';
 
 export interface SchedulerWorkloadPod {
@@ -74,8 +74,8 @@ export function generateSchedulerWorkload(seed: number): SchedulerWorkload {
 }
 
 /**
- * Parses a workload from its Pod and node files. Faults: LAB_WORKLOAD, naming the file, the line, the column and its
- * value.
+ * Parses a workload from its Pod and node files.
+ * @throws LAB_WORKLOAD, naming the file, the line, the column and its value.
  */
 export function readSchedulerWorkload(
   pods: { path: string; text: string },
@@ -133,7 +133,7 @@ class Row {
   }
 
   fail(column: string, message: string): never {
-    throw new Fault('LAB_WORKLOAD', `${this.#place}: ${column} ${message}`, 'never');
+    throw new KontikiError('LAB_WORKLOAD', `${this.#place}: ${column} ${message}`, 'never');
   }
 }
 
@@ -142,7 +142,7 @@ function rowsOf({ path, text }: { path: string; text: string }, needed: readonly
   const columns = head.split(',').map((name) => name.trim());
   const missing = needed.filter((name) => !columns.includes(name));
   if (missing.length > 0)
-    throw new Fault(
+    throw new KontikiError(
       'LAB_WORKLOAD',
       `${path}:1: has no column ${missing.join(', ')}; the first line names the columns, separated by commas`,
       'never',
@@ -153,7 +153,7 @@ function rowsOf({ path, text }: { path: string; text: string }, needed: readonly
     return [new Row(new Map(columns.map((name, at) => [name, cells[at]?.trim() ?? ''])), `${path}:${i + 2}`)];
   });
   if (rows.length === 0 || rows.length > ROWS_MAX)
-    throw new Fault('LAB_WORKLOAD', `${path} has ${rows.length} rows; it must have 1 to ${ROWS_MAX}`, 'never');
+    throw new KontikiError('LAB_WORKLOAD', `${path} has ${rows.length} rows; it must have 1 to ${ROWS_MAX}`, 'never');
   return rows;
 }
 

@@ -9,7 +9,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { isDnsServedByNodes } from '#src/api/well-known.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';

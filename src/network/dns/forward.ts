@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Datagrams, DatagramTarget, DatagramTransport } from '#src/base/ports/datagrams.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { DNS_RCODE, DNS_UDP_BYTES_MAX, type DnsReply, emptyDnsReply } from './message.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -100,7 +100,7 @@ export function createDnsForwarder(options: {
         const message = await resolver.ask(server, question, { dnssec });
         const code = codeOf(message);
         if (code !== DNS_RCODE.NOERROR && code !== DNS_RCODE.NXDOMAIN)
-          throw new Fault('DNS_REFUSED', `it answered with code ${code}`, 'elsewhere');
+          throw new KontikiError('DNS_REFUSED', `it answered with code ${code}`, 'elsewhere');
         const reply = readReply(message, 0);
         const seconds = secondsToKeep(reply, question.type);
         const atMs = clock.monotonicMs();
@@ -109,7 +109,7 @@ export function createDnsForwarder(options: {
         failedAtMs.delete(nameOf(server));
         return reply;
       } catch (error) {
-        const hasAnswered = error instanceof Fault && error.code === 'DNS_REFUSED';
+        const hasAnswered = error instanceof KontikiError && error.code === 'DNS_REFUSED';
         // A resolver that responded with an error is not avoided, because it may be the only one that knows other
         // names.
         if (!hasAnswered) failedAtMs.set(nameOf(server), clock.monotonicMs());
@@ -209,8 +209,8 @@ const QUESTION_AT = 12;
 
 interface Resolver {
   /**
-   * Sends a question and returns the reply, with its name in lower case. Faults: DATAGRAM_TIMEOUT,
-   * DATAGRAM_UNREACHABLE.
+   * Sends a question and returns the reply, with its name in lower case.
+   * @throws DATAGRAM_TIMEOUT, DATAGRAM_UNREACHABLE.
    */
   ask(target: DatagramTarget, question: Question, options: { dnssec: boolean }): Promise<Uint8Array>;
 }

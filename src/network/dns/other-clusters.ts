@@ -4,7 +4,7 @@
  * which cluster answers there.
  */
 import { decode, encode } from 'dns-packet';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Datagrams, DatagramTarget } from '#src/base/ports/datagrams.ts';
 import { clusterIdRecordName } from './answer.ts';
 
@@ -23,12 +23,12 @@ async function clusterAt(datagrams: Datagrams, target: DatagramTarget, zone: str
     const [answer] = decode(Buffer.from(reply)).answers ?? [];
     return answer?.type === 'TXT' ? [answer.data].flat().join('') : undefined;
   } catch (error) {
-    if (isFault(error) || error instanceof RangeError) return undefined; // No server answers there, or the server is not Kontiki's.
+    if (isKontikiError(error) || error instanceof RangeError) return undefined; // No server answers there, or the server is not Kontiki's.
     throw error;
   }
 }
 
-/** Returns true if nodes of this cluster answer at the target. Faults: DNS_OTHER_CLUSTER if another cluster answers. */
+/** Returns true if nodes of this cluster answer at the target. @throws DNS_OTHER_CLUSTER if another cluster answers. */
 export async function probeDnsServerOwnership(
   datagrams: Datagrams,
   target: DatagramTarget,
@@ -38,7 +38,7 @@ export async function probeDnsServerOwnership(
   const found = await Promise.all(Array.from({ length: QUESTIONS }, () => clusterAt(datagrams, target, zone)));
   const other = found.find((id) => id !== undefined && id !== clusterId);
   if (other !== undefined)
-    throw new Fault(
+    throw new KontikiError(
       'DNS_OTHER_CLUSTER',
       `${target.host}:${target.port} belongs to another cluster on this host (${other}); create one of them with a different ranges.services`,
       'later',

@@ -4,7 +4,7 @@
  */
 import type { Answer } from 'dns-packet';
 import type { PodNetworkView } from '#src/api/network-pod.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { DatagramClient } from '#src/base/ports/datagrams.ts';

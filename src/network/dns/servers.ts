@@ -3,7 +3,7 @@
  * configured to use it while another cluster of the host had the address of kube-dns.
  * Owns: the listeners, and what is known of other clusters at these addresses.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
@@ -83,7 +83,7 @@ export function createNodeDnsServers(options: ServerOptions): NodeDnsServers {
     if (answeredMs === undefined || !own.isOpen() || clock.monotonicMs() - answeredMs > LEFT_MS) return;
     if (await probeDnsServerOwnership(datagrams, { host: ip, port: STANDARD_DNS_PORT }, config)) return;
     const why = `${ip}:${STANDARD_DNS_PORT} is left to another cluster on this host, which may come back`;
-    throw new Fault('DNS_LEFT', why, 'later');
+    throw new KontikiError('DNS_LEFT', why, 'later');
   }
 
   async function open(ip: string): Promise<void> {
@@ -96,11 +96,11 @@ export function createNodeDnsServers(options: ServerOptions): NodeDnsServers {
       log.info('the DNS server is listening', { address: `${ip}:${STANDARD_DNS_PORT}` });
     } catch (error) {
       if (!failures.has(ip)) log.warn('the DNS server failed to listen', { address: ip, error: errorMessageOf(error) });
-      if (isFault(error, 'DNS_OTHER_CLUSTER')) foreign.set(ip, clock.monotonicMs());
-      else if (!isFault(error, 'DNS_LEFT')) foreign.delete(ip);
+      if (isKontikiError(error, 'DNS_OTHER_CLUSTER')) foreign.set(ip, clock.monotonicMs());
+      else if (!isKontikiError(error, 'DNS_LEFT')) foreign.delete(ip);
       const isHelped = foreign.has(ip) && own.isOpen();
       failures.set(ip, `${isHelped ? '' : 'Pods find no Services by their names: '}${errorMessageOf(error)}`);
-      if (isFault(error, 'DATAGRAM_PERMISSION')) await openHigh(ip);
+      if (isKontikiError(error, 'DATAGRAM_PERMISSION')) await openHigh(ip);
     }
   }
 
@@ -169,7 +169,7 @@ function createOwnServer(options: ServerOptions): {
         // this server.
         if (message !== trouble)
           options.log.debug("the DNS server failed to listen on the node's address", { error: message });
-        trouble = isFault(error) && error.retry === 'never' ? undefined : message;
+        trouble = isKontikiError(error) && error.retry === 'never' ? undefined : message;
       }
     },
     async close() {
@@ -210,6 +210,6 @@ async function requireOwn(datagrams: Datagrams, host: string): Promise<void> {
     await probe.close();
   } catch (error) {
     // The port happens to be in use, which shows that the address exists.
-    if (!isFault(error, 'DATAGRAM_ADDRESS_IN_USE')) throw error;
+    if (!isKontikiError(error, 'DATAGRAM_ADDRESS_IN_USE')) throw error;
   }
 }

@@ -1,5 +1,5 @@
 /** When a served certificate needs attention, and the metrics that say so. Pure. */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { IngressCertificate } from './route.ts';
 
@@ -41,7 +41,7 @@ export function createCertificateMetricsWriter(
       return crypto.describeCertificate(certificatePem);
     } catch (error) {
       // The routing table reports an invalid certificate.
-      if (isFault(error, 'CERTIFICATE_INVALID')) return undefined;
+      if (isKontikiError(error, 'CERTIFICATE_INVALID')) return undefined;
       throw error;
     }
   };

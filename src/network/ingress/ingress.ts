@@ -47,7 +47,7 @@ import {
   type EventSubject,
 } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { advanceAcmeCertificate, ACME_CHECK_INTERVAL_MS, type AcmeContext } from './acme/advance.ts';
 import { ACME_ORDERS_NAMESPACE, acmeOrderSecretName, decodeSecretValue, isAcmeOrderSecret } from './acme/orders.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
@@ -547,7 +547,7 @@ async function externalIn(name: string, vault: AcmeSecretStore): Promise<{ id: s
   const [id = '', key = ''] = ['id', 'key'].map((field) => decodeSecretValue(data?.[field]).trim());
   if (id !== '' && /^[\w+/=-]+$/.test(key)) return { id, key };
   const message = `Secret ${name} in namespace ${ACME_ORDERS_NAMESPACE} needs 'id' and 'key', as the authority gives them for external accounts`;
-  throw new Fault('ACME_REFUSED', message, 'never');
+  throw new KontikiError('ACME_REFUSED', message, 'never');
 }
 
 /**

@@ -1,5 +1,5 @@
 /** The variables of nginx that annotations may use, such as `$host` in `auth-url`, in a snippet or in `upstream-hash-by`. Pure. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { HttpHeaderField } from './head.ts';
 
 /** What the variables of one request are computed from. Texts have one character for each byte, as in a head. */
@@ -90,7 +90,7 @@ export const excessOfVariablesIn = (text: string): string | undefined =>
 export function checkExpandedBytes(bytes: number): void {
   if (bytes <= EXPANDED_BYTES_MAX) return;
   const message = `the variables of an annotation yield more than ${EXPANDED_BYTES_MAX / 1024} KiB`;
-  throw new Fault('INGRESS_EXPANSION_TOO_LARGE', message, 'never');
+  throw new KontikiError('INGRESS_EXPANSION_TOO_LARGE', message, 'never');
 }
 
 /** Replaces the known variables in a text, and leaves others as they are. @throws INGRESS_EXPANSION_TOO_LARGE */

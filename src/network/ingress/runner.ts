@@ -2,7 +2,7 @@
  * Keeps this node's ingress proxy running while there is traffic to serve. If the proxy dies, it is restarted with the
  * complete routing table.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { PendingCalls } from '#src/base/pending-calls.ts';
 import { clipCompanionText } from '#src/base/problem-relay.ts';
 import { superviseChild } from '#src/base/supervised-child.ts';
@@ -84,7 +84,7 @@ export interface IngressProxySupervisor {
   stop(isRestart?: boolean): void;
   /** The metrics in Prometheus' text format; '' if no proxy runs. */
   metricsText(): string;
-  /** Asks the proxy, and returns its reply unchecked; undefined if no proxy runs. Faults: INGRESS_NO_REPLY. */
+  /** Asks the proxy, and returns its reply unchecked; undefined if no proxy runs. @throws INGRESS_NO_REPLY. */
   query(query: IngressProxyQuery, timeoutMs: number): Promise<unknown>;
 }
 
@@ -120,7 +120,7 @@ export function createIngressProxySupervisor(options: {
   const queries = new PendingCalls({
     clock,
     errorOf: ({ timeoutMs }) =>
-      new Fault('INGRESS_NO_REPLY', `the proxy did not reply within ${timeoutMs} ms`, 'later'),
+      new KontikiError('INGRESS_NO_REPLY', `the proxy did not reply within ${timeoutMs} ms`, 'later'),
   });
 
   function take(message: MessageFromIngressProxy): void {

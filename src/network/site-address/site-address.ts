@@ -16,7 +16,7 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
-import { assert, errorMessageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/errors.ts';
 import { createLoop, pause, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { SiteAddressAnnouncer, SiteAddressCommand } from '#src/base/ports/dataplane.ts';

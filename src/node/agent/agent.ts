@@ -10,7 +10,7 @@ import { truncateNodeProblems } from '#src/api/node-problems.ts';
 import type { ObjectList } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { createMetrics } from '#src/base/metrics.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
@@ -77,7 +77,7 @@ const NOT_SAVED: ExpiringProblemKind = {
 };
 
 export interface AgentNode {
-  /** Starts the agent. Faults: those of its components, each with a remedy. */
+  /** Starts the agent. @throws those of its components, each with a remedy. */
   start(): Promise<void>;
   /** Stops the agent. Containers keep running, unless the machine is shutting down. */
   stop(options?: { isGoingDown: boolean }): Promise<void>;
@@ -136,7 +136,7 @@ export function createAgent(options: NodeOptions): AgentNode {
   let isRouted = false;
   let isRemoved = false;
 
-  const fatal = (fault: Fault): void => {
+  const fatal = (fault: KontikiError): void => {
     if (!isStopping) options.onFatal(fault);
   };
 
@@ -252,7 +252,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     parts?.kubelet.isReady() === true ? { ready: true } : { ready: false, unready: 'its Node object is not Ready yet' };
 
   function status(): AgentStatus {
-    if (!parts) throw new Fault('NODE_NOT_STARTED', `node ${config.name} has not started`, 'later');
+    if (!parts) throw new KontikiError('NODE_NOT_STARTED', `node ${config.name} has not started`, 'later');
     const { links, servers } = parts;
     const server = servers.current();
     return {

@@ -4,7 +4,7 @@
  * Read next: src/network/ingress/agents.ts.
  */
 import type { Node } from '#src/api/objects/node.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';

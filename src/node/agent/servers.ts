@@ -17,7 +17,7 @@ import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { RelatedClusterProcess, Wire } from '#src/consensus/wire/wire.ts';
 import { AGENT_REPORT_RPC, type AgentReport, type ServerAddressList } from '../membership/agent-report.ts';
 import { reachablePeers } from '../membership/peer-liveness.ts';
@@ -83,7 +83,7 @@ export function createAgentServerSelector(options: {
   /** Called when this agent has moved to another cluster that was recovered or restored from its previous cluster. */
   onClusterRestored: (clusterId: string) => void;
   /** Called when the node was removed from the cluster. */
-  onRemoved: (fault: Fault) => void;
+  onRemoved: (fault: KontikiError) => void;
 }): AgentServerSelector {
   const { wire, clock, random } = options;
   const log = options.log.scope('servers');
@@ -115,9 +115,9 @@ export function createAgentServerSelector(options: {
     current = name;
   }
 
-  const noServer = (): Fault => {
+  const noServer = (): KontikiError => {
     const names = Object.entries(servers.peers).map(([name, address]) => `${name} at ${address}`);
-    return new Fault('AGENT_NO_SERVER', `no server answers this agent (${names.join(', ')})`, 'later');
+    return new KontikiError('AGENT_NO_SERVER', `no server answers this agent (${names.join(', ')})`, 'later');
   };
 
   async function openAny(request: AgentApiRequestHead): Promise<ByteStream> {
@@ -190,7 +190,8 @@ export function createAgentServerSelector(options: {
         if (answer.isLed === false) unled ??= () => take(name, answer);
         else return take(name, answer);
       } catch (error) {
-        if (isFault(error, 'CLUSTER_OLD_COPY') || isFault(error, 'CLUSTER_NAME_TAKEN')) options.onRemoved(error);
+        if (isKontikiError(error, 'CLUSTER_OLD_COPY') || isKontikiError(error, 'CLUSTER_NAME_TAKEN'))
+          options.onRemoved(error);
         log.debug('failed to report the status of this agent to a control plane node', {
           server: name,
           error: errorMessageOf(error),
@@ -276,7 +277,8 @@ async function answerOf(stream: ByteStream): Promise<HttpStreamingResponse> {
   let read: { head: AgentApiResponseHead; rest: Uint8Array } | undefined;
   while (read === undefined) {
     const part = await stream.read();
-    if (part === undefined) throw new Fault('WIRE_LOST', 'the server closed the request without a response', 'later');
+    if (part === undefined)
+      throw new KontikiError('WIRE_LOST', 'the server closed the request without a response', 'later');
     bytes = bytes.length === 0 ? part : Buffer.concat([bytes, part]);
     read = decodeAgentApiResponseHead(bytes);
   }

@@ -8,7 +8,7 @@ import type { KnownMetricSeriesCounts } from '#src/kubelet/metric-values.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import {
   requestServerTelemetry,
   NO_TELEMETRY_CODE,
@@ -78,13 +78,13 @@ export function createAgentTelemetry(
 
 /**
  * Sends a request to the agent's current server, and to the other servers if the current server keeps no telemetry.
- * Faults: those of `requestServerTelemetry`.
+ * @throws those of `requestServerTelemetry`.
  */
 async function askAny(
   { wire, clock, servers }: { wire: Wire; clock: Clock; servers: AgentServerSelector },
   question: string,
 ): Promise<unknown> {
-  let refusal: unknown = new Fault('AGENT_NO_SERVER', 'no server answers this agent', 'later');
+  let refusal: unknown = new KontikiError('AGENT_NO_SERVER', 'no server answers this agent', 'later');
   for (const server of servers.answering())
     try {
       return await requestServerTelemetry({ peers: wire, clock }, server, {
@@ -94,7 +94,7 @@ async function askAny(
       });
     } catch (error) {
       refusal = error;
-      if (!isFault(error, NO_TELEMETRY_CODE)) break;
+      if (!isKontikiError(error, NO_TELEMETRY_CODE)) break;
     }
   throw refusal;
 }

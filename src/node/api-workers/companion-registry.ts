@@ -1,7 +1,7 @@
 /**
  * The registry of a server's helper process, built on that process's copy of the server's store (feed.ts).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
@@ -47,7 +47,7 @@ export function registrySettingsOf(config: NodeConfig, { clusterId, ranges }: St
 }
 
 const NO_WRITES: Proposer = {
-  propose: () => Promise.reject(new Fault('API_WORKER', 'this process writes nothing', 'elsewhere')),
+  propose: () => Promise.reject(new KontikiError('API_WORKER', 'this process writes nothing', 'elsewhere')),
 };
 
 export function createHelperProcessRegistry(

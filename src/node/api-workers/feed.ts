@@ -5,7 +5,7 @@
  */
 import { PendingCalls } from '#src/base/pending-calls.ts';
 import { createLoop } from '#src/base/loop.ts';
-import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { StoreEvent, StoreKey, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import type { ReadFreshness, StoreReader, StoreView, StoreWatch } from '#src/base/store/view.ts';
@@ -26,7 +26,7 @@ export type StateFeedToWorker =
   /** Compacts the history up to this revision. */
   | { type: 'compact'; revision: number }
   | { type: 'confirmed'; id: number; revision: number }
-  | { type: 'unconfirmed'; id: number; code: string; message: string; retry: Fault['retry'] }
+  | { type: 'unconfirmed'; id: number; code: string; message: string; retry: KontikiError['retry'] }
   /**
    * A heartbeat that the server sends every second. `outage` is the reason why the cluster has no leader, if it has
    * none.
@@ -159,7 +159,7 @@ export function createWorkerStateFeed(options: {
         await giveEvents(events);
         sentRevision = events.at(-1)!.revision;
       } catch (error) {
-        if (!isFault(error, 'STORE_WATCH_OVERFLOW')) throw error;
+        if (!isKontikiError(error, 'STORE_WATCH_OVERFLOW')) throw error;
         watch = undefined;
       }
     }
@@ -171,7 +171,7 @@ export function createWorkerStateFeed(options: {
       sendCounters();
       send({ type: 'confirmed', id, revision });
     } catch (error) {
-      const { code, retry } = isFault(error) ? error : { code: 'REPLICA_NOT_READY', retry: 'later' as const };
+      const { code, retry } = isKontikiError(error) ? error : { code: 'REPLICA_NOT_READY', retry: 'later' as const };
       send({ type: 'unconfirmed', id, code, message: errorMessageOf(error), retry });
     }
   }
@@ -292,7 +292,7 @@ export class WorkerStoreReader implements StoreReader {
         this.#asked.resolve(message.id, message.revision);
         return this.#askLater();
       case 'unconfirmed':
-        this.#asked.reject(message.id, new Fault(message.code, message.message, message.retry));
+        this.#asked.reject(message.id, new KontikiError(message.code, message.message, message.retry));
         return this.#askLater();
       case 'contact': {
         const { ageMs } = message;
@@ -328,7 +328,7 @@ export class WorkerStoreReader implements StoreReader {
       waiting.timer = this.#clock.after(deadlineMs, () => {
         this.#waiting = this.#waiting.filter((one) => one !== waiting);
         const message = `revision ${freshness.revision} was asked for, this server has ${this.#store.revision}`;
-        reject(new Fault('REPLICA_FUTURE_REVISION', message, 'later'));
+        reject(new KontikiError('REPLICA_FUTURE_REVISION', message, 'later'));
       });
       this.#waiting.push(waiting);
     });

@@ -9,7 +9,7 @@ import { superviseChild, type SupervisedChild } from '#src/base/supervised-child
 import { createLoop } from '#src/base/loop.ts';
 import type { HttpHelperProcesses } from '#src/base/ports/http.ts';
 import type { MetricSeriesDelta } from '#src/base/metrics.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { writeRelayedLogLine } from '#src/base/log-relay.ts';
 import { type HelperProcessKeys, helperProcessKeysOf, registrySettingsOf } from './companion-registry.ts';
 import type { NodeConfig } from '../settings/config.ts';

@@ -4,12 +4,12 @@
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { PendingCalls } from '#src/base/pending-calls.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
 type SentError = { message: string } & (
   | ({ is: 'ApiError' } & Pick<ApiError, 'status' | 'reason' | 'details'>)
-  | ({ is: 'Fault' } & Pick<Fault, 'code' | 'retry'>)
+  | ({ is: 'Fault' } & Pick<KontikiError, 'code' | 'retry'>)
   | { is: 'Error' }
 );
 
@@ -30,7 +30,7 @@ export interface ProcessRpc<Theirs extends Methods<Theirs>> {
    * Call this when the other process has exited. Pending and later calls fail with the given fault, and no more results
    * are sent.
    */
-  end(fault: Fault): void;
+  end(fault: KontikiError): void;
 }
 
 export function createProcessRpc<Theirs extends Methods<Theirs>, Ours extends Methods<Ours>>(options: {
@@ -39,11 +39,11 @@ export function createProcessRpc<Theirs extends Methods<Theirs>, Ours extends Me
   /** Returns the methods that the other side may call. */
   methods: () => Ours;
   /** The timeout for calls. Absent if the other side's methods have their own deadlines. */
-  timeout?: { ms: number; fault: () => Fault };
+  timeout?: { ms: number; fault: () => KontikiError };
 }): ProcessRpc<Theirs> {
   const { clock, send, timeout } = options;
   const pending = new PendingCalls(timeout && { clock, errorOf: timeout.fault });
-  let ended: Fault | undefined;
+  let ended: KontikiError | undefined;
 
   function call(method: string, args: unknown[]): Promise<unknown> {
     if (ended !== undefined) return Promise.reject(ended);
@@ -84,11 +84,13 @@ function sentFormOf(error: unknown): SentError {
   const message = errorMessageOf(error);
   if (isApiError(error))
     return { is: 'ApiError', message, status: error.status, reason: error.reason, details: error.details };
-  return isFault(error) ? { is: 'Fault', message, code: error.code, retry: error.retry } : { is: 'Error', message };
+  return isKontikiError(error)
+    ? { is: 'Fault', message, code: error.code, retry: error.retry }
+    : { is: 'Error', message };
 }
 
 function errorOf(sent: SentError): Error {
   if (sent.is === 'ApiError')
     return new ApiError(sent.status, sent.reason, sent.message, sent.details && { details: sent.details });
-  return sent.is === 'Fault' ? new Fault(sent.code, sent.message, sent.retry) : new Error(sent.message);
+  return sent.is === 'Fault' ? new KontikiError(sent.code, sent.message, sent.retry) : new Error(sent.message);
 }

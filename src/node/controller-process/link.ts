@@ -3,7 +3,7 @@
  * it exits or hangs. Every change that the process makes to the cluster passes through here, so an abandoned process
  * can change nothing.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { superviseChild } from '#src/base/supervised-child.ts';
 import { writeRelayedLogLine } from '#src/base/log-relay.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -137,8 +137,12 @@ export function createControllerProcessLink(
 
   function open(): ToControllerProcess {
     const keys = options.keys();
-    const fault = (): Fault =>
-      new Fault('CONTROLLER_PROCESS', `the controller process did not answer in ${VIEW_TIMEOUT_MS / 1000} s`, 'later');
+    const fault = (): KontikiError =>
+      new KontikiError(
+        'CONTROLLER_PROCESS',
+        `the controller process did not answer in ${VIEW_TIMEOUT_MS / 1000} s`,
+        'later',
+      );
     const timeout = { ms: VIEW_TIMEOUT_MS, fault };
     const calls = createProcessRpc<ControllerQueries, ControllerServerMethods>({
       clock,
@@ -161,7 +165,7 @@ export function createControllerProcessLink(
   function close(): void {
     checks.stop();
     session?.feed?.stop();
-    session?.calls.end(new Fault('CONTROLLER_PROCESS', 'the controller process has ended; try again', 'later'));
+    session?.calls.end(new KontikiError('CONTROLLER_PROCESS', 'the controller process has ended; try again', 'later'));
     session = undefined;
   }
 

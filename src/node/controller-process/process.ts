@@ -3,7 +3,7 @@
  * own copy of the store and plans, admits and validates its writes itself. The server only proposes the finished transactions.
  * Read next: link.ts (the server's side), placement.ts (when it is used).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createLogSender } from '#src/base/log-relay.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
@@ -93,7 +93,7 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
     stop() {
       reports.stop();
       manager?.close();
-      server.end(new Fault('CONTROLLER_PROCESS', 'the server has ended this process', 'elsewhere'));
+      server.end(new KontikiError('CONTROLLER_PROCESS', 'the server has ended this process', 'elsewhere'));
     },
   };
 }

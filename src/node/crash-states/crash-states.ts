@@ -11,7 +11,7 @@ import type {
   DivertedDisksRequest,
   PodStartProgress,
 } from '#src/base/crash-states.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { pause } from '#src/base/loop.ts';
 import { parseFaultRequest } from '#src/base/fault-request.ts';

@@ -13,14 +13,14 @@ import {
   ROLE_BINDINGS,
   ROLES,
 } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Client } from '#src/client/client.ts';
 import { ACCESS_GROUP_PREFIX, type ClientCertificateView, type KubeconfigScope } from '#src/cluster/access.ts';
 
 const RBAC = 'rbac.authorization.k8s.io';
 
 export interface KubeconfigPermissions {
-  /** Checks that a scope can be granted. Faults: CLUSTER_REQUEST when the role or the namespace does not exist. */
+  /** Checks that a scope can be granted. @throws CLUSTER_REQUEST when the role or the namespace does not exist. */
   check(scope: KubeconfigScope): Promise<void>;
   grant(scope: KubeconfigScope, group: string): Promise<void>;
   revoke(withdrawn: readonly Pick<ClientCertificateView, 'scope' | 'group'>[]): Promise<void>;
@@ -47,7 +47,7 @@ export function createKubeconfigPermissions(client: Client): KubeconfigPermissio
   return {
     async check(scope) {
       const { role, namespace } = scope;
-      const wrong = (message: string): Fault => new Fault('CLUSTER_REQUEST', message, 'never');
+      const wrong = (message: string): KontikiError => new KontikiError('CLUSTER_REQUEST', message, 'never');
       if (namespace !== undefined && !(await isThere(NAMESPACES, namespace)))
         throw wrong(`there is no namespace '${namespace}'; 'kubectl create namespace ${namespace}' creates it`);
       if ((await kindOf(scope)) === undefined)

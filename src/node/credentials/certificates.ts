@@ -20,7 +20,7 @@ import type { ClusterRecords } from '#src/cluster/records.ts';
 import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { caCommonNameOf, type CertificateReport } from '#src/cluster/rotation.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { apiHostOf } from '../settings/config.ts';
 import type { NodeAddresses } from '../network/network-address.ts';
 import {

@@ -2,7 +2,7 @@
  * A node's part in encryption at rest (src/server/registry/encryption/encryption.ts): the leader re-encrypts objects,
  * and each node removes the logs and snapshots that contain older versions of them.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

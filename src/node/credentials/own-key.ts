@@ -3,7 +3,7 @@
  * server over the peer links. Agents and removed members are rejected. A server that was down during the rotation
  * requests it in the same way; until then its old key decrypts everything that it needs.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { CLUSTER_KEY_STORE_KEY } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
@@ -72,7 +72,8 @@ export function createClusterKeySync(options: {
     const isPresent = record?.id === id && membersNow().includes(from);
     const isNext = record?.next?.id === id && record?.next?.members.includes(from) === true;
     const key = typeof id === 'string' && id !== '' && (isPresent || isNext) ? find(id) : undefined;
-    if (key === undefined) throw new Fault('CLUSTER_KEY', `there is no such key for ${from} here (yet)`, 'later');
+    if (key === undefined)
+      throw new KontikiError('CLUSTER_KEY', `there is no such key for ${from} here (yet)`, 'later');
     return { key };
   });
 

@@ -4,7 +4,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { objectValidator, textValidator } from '#src/base/validators.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';

@@ -6,7 +6,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodActive } from '#src/api/pod-state.ts';
 import { NODES, PODS } from '#src/api/resources.ts';
 import type { FaultRequest } from '#src/base/fault-request.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Client } from '#src/client/client.ts';

@@ -7,7 +7,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { type FaultRequest, parseFaultRequest } from '#src/base/fault-request.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { PodFaultProgress } from '#src/base/pod-faults.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';

@@ -5,7 +5,7 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { NodeInstrumentReport } from '#src/base/pod-faults.ts';
 import type { PodFaultTools } from '#src/base/ports/pod-fault-tools.ts';
 import type { Ports } from '#src/base/ports/ports.ts';

@@ -2,7 +2,7 @@
  * The faults that are in force on this node. Each is a lease: it ends at its time on this node's clock, whatever becomes
  * of the client or of the node that ordered it.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ClusterFaultKind } from '#src/base/fault-request.ts';
 import type { PodFaultEffect } from '#src/base/pod-faults.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -57,7 +57,7 @@ export class PodFaultLeases {
     this.#log = log;
   }
 
-  /** Faults: POD_FAULT_REFUSED if the order conflicts with a fault in force. */
+  /** @throws POD_FAULT_REFUSED if the order conflicts with a fault in force. */
   check(order: NodeFaultOrder): void {
     if (this.#active.size >= LEASES_MAX) throw podFaultRefusal(`a node takes at most ${LEASES_MAX} faults at a time`);
     for (const other of this.#active.keys()) {
@@ -67,7 +67,7 @@ export class PodFaultLeases {
     }
   }
 
-  /** Resolves when the fault is in force. Faults: those of `check` and `beginPodFault`. */
+  /** Resolves when the fault is in force. @throws those of `check` and `beginPodFault`. */
   async begin(order: NodeFaultOrder): Promise<void> {
     const { id, request, pods } = order;
     const { clock } = this.#host.ports;

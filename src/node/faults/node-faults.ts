@@ -6,7 +6,7 @@
 import { isSparedFromFaults } from '#src/api/fault-target-pods.ts';
 import { NODES } from '#src/api/resources.ts';
 import { type ClusterFaultKind, type FaultRequest, namesPods } from '#src/base/fault-request.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { NodeFaultRecord, PodFaultEffect } from '#src/base/pod-faults.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -134,7 +134,7 @@ export class NodeFaults {
     }
   }
 
-  /** Faults: POD_FAULT_REFUSED. */
+  /** @throws POD_FAULT_REFUSED. */
   async begin(id: string, request: FaultRequest): Promise<BegunFault> {
     const { clock, log, self, tools } = this.#host;
     const { kind, forMs } = request;

@@ -11,7 +11,7 @@ export interface NodeRoles {
   leader: string | undefined;
 }
 
-/** Faults: POD_FAULT_REFUSED. */
+/** @throws POD_FAULT_REFUSED. */
 export function resolveNodeVictims(target: string, roles: NodeRoles, draw: number): string[] {
   const { nodes, voters, running, spared, leader } = roles;
   const free = running.filter((node) => !spared.includes(node));

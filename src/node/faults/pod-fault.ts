@@ -1,7 +1,7 @@
 /** Applies each kind of fault to the targets on this node, and says afterwards what it did. */
 import { counted } from '#src/base/counted.ts';
 import type { FaultRequest } from '#src/base/fault-request.ts';
-import { assert, errorMessageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { DeviceFault, DeviceFaultCounts, DeviceFaultRequest, PodFaultEffect } from '#src/base/pod-faults.ts';
 import type {
@@ -42,7 +42,7 @@ export interface PodFaultHost {
 
 export type EndPodFault = () => Promise<PodFaultEffect[]>;
 
-/** Faults: POD_FAULT_REFUSED, VOLUME_*, RUNTIME_*. Whatever has been applied by then is undone. */
+/** @throws POD_FAULT_REFUSED, VOLUME_*, RUNTIME_*. Whatever has been applied by then is undone. */
 export async function beginPodFault(host: PodFaultHost, order: NodeFaultOrder): Promise<EndPodFault> {
   const reaches = await Promise.all(
     order.pods.map((pod) =>

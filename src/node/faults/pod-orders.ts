@@ -1,6 +1,6 @@
 /** Finds the Pods of a fault, and orders the node of each to act. */
 import { type FaultRequest, FORMER_SLOW_LINK, readFaultKind } from '#src/base/fault-request.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { PodFaultEffect } from '#src/base/pod-faults.ts';
 import type { Client } from '#src/client/client.ts';
 import type { BegunFault } from './begun-fault.ts';

@@ -2,7 +2,7 @@
  * Requests between servers that get past injected faults. Without them nobody could end a partition early, or ask the
  * node that is cut off. They use links of their own on the peer port, which are open only while they are used.
  */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
@@ -54,7 +54,7 @@ export function createSideChannel({ ports, peers, clusterId, members }: SideChan
       async onRequest(method, payload) {
         const handle = refusal() === undefined ? handlers.get(method) : undefined;
         if (handle === undefined)
-          throw new Fault('WIRE_NO_METHOD', `${peers.self} does not serve ${method} now`, 'later');
+          throw new KontikiError('WIRE_NO_METHOD', `${peers.self} does not serve ${method} now`, 'later');
         return await handle(from, payload);
       },
       onClose(_reason, closed) {
@@ -88,7 +88,7 @@ export function createSideChannel({ ports, peers, clusterId, members }: SideChan
       }
       const entry = dialed.get(member)!;
       const link = await entry.link.catch((error: unknown) => {
-        if (!isFault(error, 'NETWORK_UNREACHABLE')) throw error;
+        if (!isKontikiError(error, 'NETWORK_UNREACHABLE')) throw error;
       });
       // A node of 0.8.0 takes no side links.
       if (link === undefined) return await peers.request(node, method, payload, { timeoutMs });

@@ -18,7 +18,7 @@ import {
   SERVICES,
 } from '#src/api/resources.ts';
 import { labelMapMatcher } from '#src/api/selectors.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ClusterFaultKind, FaultRequest } from '#src/base/fault-request.ts';
 import { countVictims, drawVictims, faultTargetNodeOf, whyNoVictims } from '#src/base/fault-targets.ts';
 import type { PacketFilter } from '#src/base/ports/pod-fault-tools.ts';
@@ -49,9 +49,10 @@ export interface FaultTargetPod {
   volumes: Record<'hit' | 'spared' | 'memory', string[]>;
 }
 
-export const podFaultRefusal = (message: string): Fault => new Fault('POD_FAULT_REFUSED', message, 'never');
+export const podFaultRefusal = (message: string): KontikiError =>
+  new KontikiError('POD_FAULT_REFUSED', message, 'never');
 
-/** Faults: POD_FAULT_REFUSED if no running Pod matches, or if the fault could not act on them, and on them alone. */
+/** @throws POD_FAULT_REFUSED if no running Pod matches, or if the fault could not act on them, and on them alone. */
 export async function findFaultTargets(client: Client, request: FaultRequest): Promise<FaultTargetPod[]> {
   const { kind, target } = request;
   const pods = await findVictimPods(client, request);
@@ -136,7 +137,7 @@ async function findPeers(
   return drawVictims(choices, { count: countVictims(fromPods, choices.length), draw });
 }
 
-/** Returns as many of the target's Pods as the option `pods` says. Faults: POD_FAULT_REFUSED. */
+/** Returns as many of the target's Pods as the option `pods` says. @throws POD_FAULT_REFUSED. */
 export async function findVictimPods(client: Client, request: FaultRequest): Promise<Pod[]> {
   const { kind, target, pods, draw = 0 } = request;
   const isThere = kind === 'delete' || kind === 'rollout' ? isPodActive : isRunning;

@@ -7,7 +7,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { FEDERATION_BINDING_CURRENT_CONDITION } from '#src/api/well-known.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder, type EventRecorder, type EventRecorderSetup } from '#src/client/event-recorder.ts';

@@ -27,7 +27,7 @@ import { issueAdminCertificate } from '#src/cluster/pki.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { anyRemoteUserGroupName, remoteUserName, remoteUsersGroupName } from '#src/federation/identities.ts';
 import { describePodAccessBeyondContainers } from '#src/federation/workloads/acceptance.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { apiAddressOf } from '../settings/config.ts';
 import type { ServerContext } from '../shared-parts.ts';
@@ -81,7 +81,7 @@ export class FederationProxy implements RemoteClusterProxy {
   async open(cluster: string, request: RemoteClusterRequest, identity: Identity): Promise<ByteStream> {
     const { replica, wire } = this.#context;
     const { leader, self } = replica.members.status();
-    if (leader === undefined) throw new Fault('CLUSTER_NO_LEADER', 'this cluster has no leader now', 'later');
+    if (leader === undefined) throw new KontikiError('CLUSTER_NO_LEADER', 'this cluster has no leader now', 'later');
     const passed: Passed = { cluster, request, identity };
     if (leader !== self || cluster === this.#current()?.self) return await wire.openStream(leader, BY_LEADER, passed);
     return (await this.#fromHere(passed)) as ByteStream;
@@ -94,7 +94,11 @@ export class FederationProxy implements RemoteClusterProxy {
   async #fromHere({ cluster, request, identity }: Passed): Promise<ByteStream | ((stream: ByteStream) => void)> {
     const federation = this.#current();
     if (federation === undefined)
-      throw new Fault('FEDERATION_UNKNOWN_CLUSTER', `this cluster is in no federation with '${cluster}'`, 'never');
+      throw new KontikiError(
+        'FEDERATION_UNKNOWN_CLUSTER',
+        `this cluster is in no federation with '${cluster}'`,
+        'never',
+      );
     if (cluster === federation.self) return (stream) => void this.#serve(stream, request, identity);
     return await federation.openStream(cluster, PATH, request);
   }
@@ -128,7 +132,7 @@ export class FederationProxy implements RemoteClusterProxy {
     return this.#own.api;
   }
 
-  /** Returns the identity under which a request from another cluster is served. Faults: FEDERATION_FORBIDDEN. */
+  /** Returns the identity under which a request from another cluster is served. @throws FEDERATION_FORBIDDEN. */
   async #judge(
     federation: Federation,
     from: string,
@@ -139,7 +143,7 @@ export class FederationProxy implements RemoteClusterProxy {
     const { route } = parseRequestTarget(url);
     // Other clusters must not use this cluster's permissions in a third cluster.
     if (proxiedClusterOf(route) !== undefined)
-      throw new Fault('FEDERATION_FORBIDDEN', 'requests cannot be proxied through a second cluster', 'never');
+      throw new KontikiError('FEDERATION_FORBIDDEN', 'requests cannot be proxied through a second cluster', 'never');
     const visitors = [
       anyRemoteUserGroupName(federation.name),
       ...(isAllowed ? [remoteUsersGroupName(federation.name), visitor] : []),
@@ -152,7 +156,7 @@ export class FederationProxy implements RemoteClusterProxy {
       !OWN_NAMES.test(user) && (await may(anybody, { verb: 'impersonate', group: '', resource: 'users', name: user }));
     if (!isAllowed && !isKnown) {
       const message = `${user} may not do this in cluster ${from}, and cluster ${federation.self} does not accept its users; 'kontiki federation accept users --from ${from} --name ${user}' there changes that`;
-      throw new Fault('FEDERATION_FORBIDDEN', message, 'never');
+      throw new KontikiError('FEDERATION_FORBIDDEN', message, 'never');
     }
     // Only users whom this cluster recognizes as its own get the group system:authenticated.
     const identity =
@@ -169,7 +173,11 @@ export class FederationProxy implements RemoteClusterProxy {
     if (await may(own, { verb, group: '', resource: 'pods', subresource, namespace, name })) return identity;
     const reach = await describePodAccessBeyondContainers(client, await podOf(client, namespace, name));
     if (reach === undefined) return identity;
-    throw new Fault('FEDERATION_FORBIDDEN', `users of other clusters cannot exec into ${name}: ${reach}`, 'never');
+    throw new KontikiError(
+      'FEDERATION_FORBIDDEN',
+      `users of other clusters cannot exec into ${name}: ${reach}`,
+      'never',
+    );
   }
 }
 
@@ -183,7 +191,7 @@ async function podOf(client: Client, namespace: string, name: string): Promise<P
     return await client.get<Pod>(PODS, name, { namespace });
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    throw new Fault('FEDERATION_FORBIDDEN', error.message, 'never');
+    throw new KontikiError('FEDERATION_FORBIDDEN', error.message, 'never');
   }
 }
 

@@ -7,7 +7,7 @@ import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { ENDPOINT_SLICES, NAMESPACES, NETWORK_POLICIES, NODES, PODS, SERVICES } from '#src/api/resources.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { RELAY_ADDRESS_ANNOTATION } from '#src/federation/services/relay-keeper.ts';
@@ -36,14 +36,14 @@ export interface FederationTraceOptions {
   table: () => RelayRoutingTable | undefined;
 }
 
-/** Validates a trace request. Faults: FEDERATION_REQUEST. */
+/** Validates a trace request. @throws FEDERATION_REQUEST. */
 export function parseTracedServicePort(given: unknown): TracedServicePort {
   const { service, port, protocol = 'TCP' } = (given ?? {}) as Partial<Record<keyof TracedServicePort, unknown>>;
   const isService = typeof service === 'string' && /^[^/]+(\/[^/]+){1,2}$/.test(service);
   if (isService && Number(port) > 0 && Number.isInteger(Number(port)) && (protocol === 'TCP' || protocol === 'UDP'))
     return { service, port: Number(port), protocol };
   const message = 'service must be NAMESPACE/NAME, port a number, and protocol TCP or UDP';
-  throw new Fault('FEDERATION_REQUEST', message, 'never');
+  throw new KontikiError('FEDERATION_REQUEST', message, 'never');
 }
 
 /** Starts serving trace requests from other clusters, and returns the function that sends such requests to them. */

@@ -15,7 +15,7 @@ import { type FederationSelfRecord, membershipEndReason, readFederationSelf } fr
 import { RELAY_ADDRESS_ANNOTATION, RelaySupervisor } from '#src/federation/services/relay-keeper.ts';
 import type { RelayRoutingTable } from '#src/federation/services/relay-table.ts';
 import { cleanUpAfterLeavingFederation } from '#src/federation/workloads/cluster-objects.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import type { ServerContext } from '../shared-parts.ts';
 

@@ -27,7 +27,7 @@ import { FEDERATION_SELF_KEY } from '#src/federation/own-records.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { LinkKind, SharedPortServers, TransportLink } from '#src/base/ports/transport.ts';
 import { nodeApiAddressOf } from '#src/network/node-facts.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { RemoteClusterFlow, TracedServicePort } from './federation-reach.ts';
 import type { FederationProxy } from './federation-proxy.ts';
 import type { NodeFederatedServices } from './federation-services.ts';
@@ -144,7 +144,7 @@ export class NodeFederation {
       const { kind, serverName, address } = header as ForwardedLinkHeader;
       const { linkFromStream } = await import('#src/federation/links/relay.ts');
       if ((await this.#coordinator())?.take(linkFromStream(stream, address), kind, serverName) === true) return;
-      throw new Fault('FEDERATION_NOT_HERE', 'this node does not lead its cluster', 'later');
+      throw new KontikiError('FEDERATION_NOT_HERE', 'this node does not lead its cluster', 'later');
     });
   }
 
@@ -209,7 +209,7 @@ export class NodeFederation {
     const { replica, wire } = this.#context!;
     const { leader, self } = replica.members.status();
     if (leader === undefined)
-      throw new Fault('CLUSTER_NO_LEADER', 'this cluster has no leader now; try again', 'later');
+      throw new KontikiError('CLUSTER_NO_LEADER', 'this cluster has no leader now; try again', 'later');
     if (leader !== self) return await wire.request(leader, CALL, { what, body }, { timeoutMs: CALL_TIMEOUT_MS });
     return await this.#here(what, body);
   }
@@ -230,7 +230,7 @@ export class NodeFederation {
   async #decide(what: 'accept' | 'refuse' | 'accepts', body: unknown): Promise<unknown> {
     if (this.#federation === undefined || this.#term === undefined) {
       const message = "this cluster takes part in no federation now; 'kontiki federation status' says why";
-      throw new Fault('FEDERATION_NONE', message, 'never');
+      throw new KontikiError('FEDERATION_NONE', message, 'never');
     }
     const writer = { client: this.#context!.clientOf('system:federation', 'system:masters'), term: this.#term };
     const { grantFederationAccess, listFederationGrants, revokeFederationAccess } =
@@ -244,7 +244,8 @@ export class NodeFederation {
       if ((await this.#coordinator())?.take(link, kind, serverName) === true) return;
       const { replica, wire } = this.#context!;
       const { leader, self } = replica.members.status();
-      if (leader === undefined || leader === self) throw new Fault('CLUSTER_NO_LEADER', 'no leader is known', 'later');
+      if (leader === undefined || leader === self)
+        throw new KontikiError('CLUSTER_NO_LEADER', 'no leader is known', 'later');
       const header: ForwardedLinkHeader = { kind, serverName, address: link.peer.address };
       const stream = await wire.openStream(leader, FEDERATION_LINK_STREAM, header);
       const { forwardLinkOverStream } = await import('#src/federation/links/relay.ts');

@@ -16,7 +16,7 @@ import type { Client } from '#src/client/client.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, NODES } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL, SKIP_MIRROR_LABEL } from '#src/api/well-known.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 
 const NAMESPACE = 'default';
 const NAME = 'kubernetes';

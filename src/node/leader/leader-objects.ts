@@ -5,7 +5,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { isClusterDns } from '#src/api/well-known.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

@@ -14,7 +14,7 @@ import { MACHINE_LOST_CONDITION } from '#src/api/node-grace.ts';
 import { nodeProblemsOf } from '#src/api/node-problems.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { type Client, found } from '#src/client/client.ts';

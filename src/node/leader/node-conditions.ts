@@ -11,7 +11,7 @@ export interface LeaderNodeCondition {
   message: string;
 }
 
-/** Sets or clears a condition. Returns true if that changed it. Faults: those of the API, such as NotFound and Conflict. */
+/** Sets or clears a condition. Returns true if that changed it. @throws those of the API, such as NotFound and Conflict. */
 export async function writeNodeCondition(
   { client, term, nowMs }: { client: Client; term: number; nowMs: number },
   name: string,

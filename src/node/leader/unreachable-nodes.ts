@@ -4,7 +4,7 @@
  * still be running, and moving them is costly. They move sooner if the machine is lost (machine-verdict.ts).
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

@@ -2,7 +2,7 @@
  * /cluster/v1/live, for the live view. GET collects the servers' reports. POST has a chosen server make a button's write, and
  * exists only where faults are allowed. Both use the side channel, so they need no quorum and get past injected faults.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { faultKindsWith } from '#src/base/fault-table.ts';
 import { pause } from '#src/base/loop.ts';
 import type { NodeFaultRecord } from '#src/base/pod-faults.ts';
@@ -54,7 +54,7 @@ export function createLiveRoutes(
     const { identity, write, awaitsIsolation } = order as WriteOrder;
     const endMs = clock.monotonicMs() + ISOLATION.waitMsMax;
     while (awaitsIsolation && !isUnder(await listFaults([options.config.name]), 'isolate', 'split')) {
-      if (clock.monotonicMs() > endMs) throw new Fault('CLUSTER_REQUEST', 'the node was not isolated', 'never');
+      if (clock.monotonicMs() > endMs) throw new KontikiError('CLUSTER_REQUEST', 'the node was not isolated', 'never');
       await pause(clock, ISOLATION.pollMs);
     }
     await reporter.write(identity, write);
@@ -66,9 +66,9 @@ export function createLiveRoutes(
     try {
       return await sideChannel.request(write.node, WRITE, order, { timeoutMs: WRITE_MS });
     } catch (error) {
-      if (!isFault(error, 'WIRE_UNREACHABLE')) throw error;
+      if (!isKontikiError(error, 'WIRE_UNREACHABLE')) throw error;
       const message = `${write.node} is down or unreachable; choose another node, or press Heal`;
-      throw new Fault('WIRE_UNREACHABLE', message, 'later', error);
+      throw new KontikiError('WIRE_UNREACHABLE', message, 'later', error);
     }
   });
   return [get, { ...post, lasts: true }];
@@ -106,8 +106,8 @@ async function observeCluster(
 }
 
 function describeSilence(error: unknown, self: string): string {
-  if (isFault(error, 'WIRE_NO_METHOD')) return 'it is starting, or runs an earlier release';
-  return isFault(error, 'WIRE_HANDLER') ? errorMessageOf(error) : `it does not answer ${self}`;
+  if (isKontikiError(error, 'WIRE_NO_METHOD')) return 'it is starting, or runs an earlier release';
+  return isKontikiError(error, 'WIRE_HANDLER') ? errorMessageOf(error) : `it does not answer ${self}`;
 }
 
 const isUnder = (records: readonly NodeFaultRecord[], ...kinds: string[]): boolean =>
@@ -128,6 +128,6 @@ function parseWrite(body: unknown, servers: readonly string[]): LiveWrite & { no
     enumValidator(servers)(write.node, 'body.node');
     return write;
   } catch (error) {
-    throw new Fault('CLUSTER_REQUEST', errorMessageOf(error), 'never', error);
+    throw new KontikiError('CLUSTER_REQUEST', errorMessageOf(error), 'never', error);
   }
 }

@@ -4,7 +4,7 @@
  */
 import { parseNodeProblems, truncateNodeProblems } from '#src/api/node-problems.ts';
 import { deepEqual } from '#src/api/object.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -84,7 +84,8 @@ export function createAgentReportServer(options: {
 
   wire.onRequest(AGENT_REPORT_RPC, async (from, payload): Promise<ServerAddressList> => {
     const agent = records.localAgent(nodeNameOfMember(from));
-    if (agent?.member !== from) throw new Fault('AGENT_UNKNOWN', `the cluster has no agent '${from}' (yet)`, 'later');
+    if (agent?.member !== from)
+      throw new KontikiError('AGENT_UNKNOWN', `the cluster has no agent '${from}' (yet)`, 'later');
     const report = checkedReport(payload);
     const { boots, run } = records.localBoots(from);
     const isNews =
@@ -217,11 +218,11 @@ const REPORT = {
   keys: objectShapeCheck({ endsMs: (value) => typeof value === 'number', authority: TEXT, trustHash: TEXT }),
 };
 
-/** Validates an agent's report. Faults: AGENT_REPORT, CLUSTER_ADDRESS. */
+/** Validates an agent's report. @throws AGENT_REPORT, CLUSTER_ADDRESS. */
 function checkedReport(payload: unknown): AgentReport {
   const report = (payload ?? {}) as Partial<AgentReport>;
   if (findInvalidField(payload, REPORT) !== undefined)
-    throw new Fault(
+    throw new KontikiError(
       'AGENT_REPORT',
       'the report of an agent is malformed; upgrade both nodes to the same release',
       'never',

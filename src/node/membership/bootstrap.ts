@@ -1,5 +1,5 @@
 /** Gives a node its identity: from its data directory, from the bootstrap of a new cluster, or by joining one. */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
@@ -61,8 +61,8 @@ interface BootstrapOptions {
 }
 
 /**
- * Loads the node's identity, or creates it by bootstrapping or joining a cluster. Faults: CONFIG_INVALID,
- * CLUSTER_EMPTY_DIRECTORY, CLUSTER_FOREIGN_DIRECTORY, CLUSTER_TOKEN, CLUSTER_JOIN_REFUSED, HTTP_*.
+ * Loads the node's identity, or creates it by bootstrapping or joining a cluster.
+ * @throws CONFIG_INVALID, CLUSTER_EMPTY_DIRECTORY, CLUSTER_FOREIGN_DIRECTORY, CLUSTER_TOKEN, CLUSTER_JOIN_REFUSED, HTTP_*.
  */
 export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeIdentity> {
   const { ports, config } = options;
@@ -85,20 +85,25 @@ export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeId
 
 /**
  * Rejects a configured role that differs from the stored role: a server must keep its Raft log, and an agent has no key
- * for that log. Faults: CONFIG_INVALID.
+ * for that log.
+ * @throws CONFIG_INVALID.
  */
 function requireSameRole({ role }: NodeConfig, { role: was }: StoredNodeIdentity): void {
   if (was === role) return;
   const change = `'kontiki role ${role ?? 'server'}' on this machine changes it`;
-  throw new Fault(
+  throw new KontikiError(
     'CONFIG_INVALID',
     `setting 'role' is '${role ?? 'server'}', and this directory belongs to ${was === 'agent' ? 'an agent' : 'a server'}; ${change}`,
     'never',
   );
 }
 
-const lonelyAgent = (): Fault =>
-  new Fault('CONFIG_INVALID', "setting 'join' is missing; an agent must join a cluster with running servers", 'never');
+const lonelyAgent = (): KontikiError =>
+  new KontikiError(
+    'CONFIG_INVALID',
+    "setting 'join' is missing; an agent must join a cluster with running servers",
+    'never',
+  );
 
 const subnetsOf = async ({ dataplane }: Ports): Promise<string[]> => (await dataplane.capabilities()).subnets ?? [];
 
@@ -130,7 +135,7 @@ async function bootstrap({
 }: BootstrapOptions): Promise<NodeIdentity> {
   await requireBootstrapAllowed(ports.disk, isInstalled);
   const [mistake] = addressRangeSettingMistakes(config.ranges);
-  if (mistake !== undefined) throw new Fault('CONFIG_INVALID', mistake.message, 'never');
+  if (mistake !== undefined) throw new KontikiError('CONFIG_INVALID', mistake.message, 'never');
   const subnets = await subnetsOf(ports);
   const ranges = rangesFor(config.ranges, (taken) =>
     // The search for free address ranges starts at a random position, so that two clusters on one host rarely choose
@@ -138,7 +143,7 @@ async function bootstrap({
     choosePodAndServiceRanges(mode, routes, ports.random.below(32), [...taken, ...subnets]),
   );
   const { wrong, doubtful } = addressRangeConflicts(ranges, subnets);
-  if (wrong.length > 0) throw new Fault('CONFIG_INVALID', wrong.join('; '), 'never');
+  if (wrong.length > 0) throw new KontikiError('CONFIG_INVALID', wrong.join('; '), 'never');
   for (const conflict of doubtful) ports.log.warn(conflict);
   const hidden = hostRoutesShadowedBy(ranges, routes).join();
   if (hidden !== '')
@@ -318,7 +323,11 @@ async function join(
         },
       });
       if (answer.role !== config.role)
-        throw new Fault('CLUSTER_JOIN_REFUSED', 'the servers run an older release without support for agents', 'never');
+        throw new KontikiError(
+          'CLUSTER_JOIN_REFUSED',
+          'the servers run an older release without support for agents',
+          'never',
+        );
       const identity: StoredNodeIdentity = {
         version: 1,
         clusterId: answer.clusterId,
@@ -336,9 +345,9 @@ async function join(
       await writeNodeIdentity(ports.disk, identity, answer.keys);
       return { identity, keys: answer.keys, newCluster: undefined };
     } catch (error) {
-      const mayRetry = isFault(error) && error.retry !== 'never' && attempt < attemptsMax;
+      const mayRetry = isKontikiError(error) && error.retry !== 'never' && attempt < attemptsMax;
       if (!mayRetry)
-        throw new Fault(
+        throw new KontikiError(
           'CLUSTER_JOIN',
           `node '${config.name}' cannot join through ${at.server}: ${errorMessageOf(error)}`,
           'never',

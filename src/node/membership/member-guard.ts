@@ -3,7 +3,7 @@
  * what the member has acknowledged (docs/developers/raft-traps.md A3.12). If this node is itself rejected as such a
  * copy, it exits.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { isSameOrLaterNodeStart, markDirectoryAsCopy } from '#src/cluster/identity.ts';
@@ -42,7 +42,7 @@ export function createPeerAdmissionGuard(options: {
   disk: Disk;
   /** The cluster's members and records; undefined until this node knows its cluster. */
   known: () => { replica: RaftMembership; records: ClusterRecords } | undefined;
-  onFatal: (fault: Fault) => void;
+  onFatal: (fault: KontikiError) => void;
 }): PeerAdmissionGuard {
   const { disk, known, onFatal } = options;
   /** The newest process of each peer that has connected to this node; one entry per member. */
@@ -63,7 +63,11 @@ export function createPeerAdmissionGuard(options: {
       await markDirectoryAsCopy(disk, why);
     } finally {
       onFatal(
-        new Fault('CLUSTER_COPY', `this data directory is a copy of one in use, so the node stops: ${why}`, 'never'),
+        new KontikiError(
+          'CLUSTER_COPY',
+          `this data directory is a copy of one in use, so the node stops: ${why}`,
+          'never',
+        ),
       );
     }
   }
@@ -102,7 +106,7 @@ export function createPeerAdmissionGuard(options: {
       // The disconnect reason is checked, because a removed node may never apply the log entry that removes it.
       wire.onDisconnect((name, reason) => {
         if (reason.includes(FIXED_TEXTS.olderDataDirectory))
-          onFatal(new Fault('CLUSTER_OLD_COPY', `${name} refuses this node: ${OLD_COPY_ADVICE}`, 'never'));
+          onFatal(new KontikiError('CLUSTER_OLD_COPY', `${name} refuses this node: ${OLD_COPY_ADVICE}`, 'never'));
         if (reason.includes(FIXED_TEXTS.copiedDataDirectory)) void endAsCopy(`${name} says: ${reason}`);
       });
     },

@@ -2,7 +2,7 @@
  * A starting process registers with its cluster: it reports its directory's start counter and its address, and learns if it
  * must exit because it was removed or is an older copy of a disk (docs/developers/raft-traps.md A3.12).
  */
-import { errorMessageOf, type Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, type KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -52,7 +52,7 @@ interface RegistrationOptions {
   };
   /** The maximum size of the store on this server. */
   storeQuotaBytes?: number;
-  onFatal: (fault: Fault) => void;
+  onFatal: (fault: KontikiError) => void;
 }
 
 export function createNodeRegistration(options: RegistrationOptions): NodeRegistration {
@@ -124,7 +124,7 @@ export function createNodeRegistration(options: RegistrationOptions): NodeRegist
       if (await register()) loop.stop();
     },
     failed(error) {
-      if (isFault(error, 'CLUSTER_OLD_COPY') || isFault(error, 'CLUSTER_NAME_TAKEN')) {
+      if (isKontikiError(error, 'CLUSTER_OLD_COPY') || isKontikiError(error, 'CLUSTER_NAME_TAKEN')) {
         loop.stop();
         options.onFatal(error);
       } else log.debug('failed to register this node with the cluster; retrying', { error: errorMessageOf(error) });

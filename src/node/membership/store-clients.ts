@@ -3,7 +3,7 @@
  * reads. This is for tools and benchmarks; an administrator decides who gets a certificate for it (POST
  * /cluster/v1/client-certificate).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { TransactionResult } from '#src/base/store/command.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { checkTransactions } from '#src/consensus/store/codec.ts';
@@ -73,6 +73,6 @@ function checkedProposal(client: string, payload: unknown): StoreClientProposal 
   return [count, body];
 }
 
-function malformed(client: string, why: string): Fault {
-  return new Fault('CLIENT_MALFORMED', `client ${client}: ${why}`, 'never');
+function malformed(client: string, why: string): KontikiError {
+  return new KontikiError('CLIENT_MALFORMED', `client ${client}: ${why}`, 'never');
 }

@@ -59,7 +59,7 @@ export interface MemoryCluster {
   cache: ServerCache;
 }
 
-/** Starts an in-memory control plane. Faults: those of `Http.serve`. */
+/** Starts an in-memory control plane. @throws those of `Http.serve`. */
 export async function startMemoryCluster(options: MemoryClusterOptions): Promise<MemoryCluster> {
   const { ports, commit, describe } = options;
   const { crypto } = ports;

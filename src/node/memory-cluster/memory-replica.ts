@@ -1,5 +1,5 @@
 /** A store without consensus or disk: a proposal is applied in the next event-loop turn, and every read is current. */
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Proposer, StoreCommand, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
@@ -43,7 +43,7 @@ export class MemoryReplica implements Proposer, StoreReader {
     const { revision } = this.store;
     if (freshness.type !== 'atLeast' || freshness.revision <= revision) return Promise.resolve(this.store);
     const message = `revision ${freshness.revision} is ahead of ${revision}`;
-    return Promise.reject(new Fault('REPLICA_FUTURE_REVISION', message, 'later'));
+    return Promise.reject(new KontikiError('REPLICA_FUTURE_REVISION', message, 'later'));
   };
 
   local: StoreReader['local'] = () => this.store;

@@ -34,7 +34,7 @@ import { readClusterKeyRecord } from '#src/cluster/own-key.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { RaftConfiguration } from '#src/consensus/raft/types.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { CLUSTER_KEY_STORE_KEY, type StoreOperation } from '#src/base/store/command.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
@@ -68,15 +68,15 @@ export interface DataDirectoryRebuildOptions {
 }
 
 /**
- * Writes the new data directory, which must be empty except for the files that are replaced. Faults:
- * REBUILD_NO_CLUSTER, SEAL_BROKEN, and those of the disk.
+ * Writes the new data directory, which must be empty except for the files that are replaced.
+ * @throws REBUILD_NO_CLUSTER, SEAL_BROKEN, and those of the disk.
  */
 export async function rebuildDataDirectory(options: DataDirectoryRebuildOptions): Promise<StoredNodeIdentity> {
   const { ports, store, nodeName, peerAddress } = options;
   const cluster = getClusterRecord<ClusterRecord>(store, CLUSTER_RECORD_KEY);
   const sealed = getClusterRecord<{ sealed: string }>(store, TRUST_RECORD_KEY);
   if (cluster === undefined || sealed === undefined)
-    throw new Fault(
+    throw new KontikiError(
       'REBUILD_NO_CLUSTER',
       'the state holds no cluster: it was taken before the cluster had finished bootstrapping',
       'never',

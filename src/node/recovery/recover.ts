@@ -4,7 +4,7 @@
  * `recoverAsNewCluster`.
  * The command, which first makes a copy of the directory, is cli/commands/cluster/recover.ts.
  */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { beginDataDirectoryRebuild, memberNameOf, type StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
@@ -36,18 +36,18 @@ const PEER_ADDRESS = '127.0.0.1:7443';
 
 /**
  * Reads a data directory, including the intact part of a damaged log and whatever is readable of a damaged snapshot.
- * Faults: those of `readStoppedNodeRaftLog`; WAL_CORRUPT if no state can be built from what is left.
+ * @throws those of `readStoppedNodeRaftLog`; WAL_CORRUPT if no state can be built from what is left.
  */
 export async function inspectDataDirectory<L extends StoppedNodeDirectory>(opened: L): Promise<DataDirectoryState<L>> {
   const found = await readStoppedNodeRaftLog(opened);
   const { index: lastIndex, term: lastTerm } = lastLogEntryIdOf(found);
   if (lastIndex === 0)
-    throw new Fault('WAL_CORRUPT', `nothing of it can be read: ${found.trouble ?? 'it is empty'}`, 'never');
+    throw new KontikiError('WAL_CORRUPT', `nothing of it can be read: ${found.trouble ?? 'it is empty'}`, 'never');
   const held = { opened, found, lastIndex, lastTerm };
   try {
     return { ...held, store: await replayLogIntoStore(opened, found), damage: undefined };
   } catch (error) {
-    const salvaged = isFault(error, 'WAL_CORRUPT') ? await salvageDamagedStore(opened, found) : undefined;
+    const salvaged = isKontikiError(error, 'WAL_CORRUPT') ? await salvageDamagedStore(opened, found) : undefined;
     if (salvaged === undefined) throw error;
     return { ...held, ...salvaged };
   }
@@ -81,7 +81,7 @@ export function isRecoveryAmbiguous(best: DataDirectoryState, held: readonly Dat
   );
 }
 
-/** Makes `best` the only voter of a new cluster, with all its data. Faults: those of `rebuildDataDirectory`. */
+/** Makes `best` the only voter of a new cluster, with all its data. @throws those of `rebuildDataDirectory`. */
 export async function recoverAsNewCluster(
   best: DataDirectoryState,
   held: readonly DataDirectoryState[],

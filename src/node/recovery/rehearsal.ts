@@ -14,7 +14,7 @@ import { getClusterRecord, putClusterRecord, TRUST_RECORD_KEY } from '#src/clust
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { objectKeyRange } from '#src/server/registry/keys.ts';
 import { decodeObjectAsKind } from '#src/server/registry/reads/raw.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { toHex } from '#src/base/sha256.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { applyWithoutConsensus } from './rebuild.ts';
@@ -121,8 +121,8 @@ function machineIn({ metadata, status }: Node): BackupStateSummary['nodes'][numb
 }
 
 /**
- * Replaces the backup's trust roots with simulated ones. Faults: REHEARSAL_KEY if they cannot be decrypted with the
- * backup's key.
+ * Replaces the backup's trust roots with simulated ones.
+ * @throws REHEARSAL_KEY if they cannot be decrypted with the backup's key.
  */
 export async function replaceTrustRootsForRehearsal(options: {
   store: KeyValueStore;
@@ -136,7 +136,7 @@ export async function replaceTrustRootsForRehearsal(options: {
   const { store, clusterKey, real, simulated, term } = options;
   const record = getClusterRecord<{ sealed: string }>(store, TRUST_RECORD_KEY);
   if (record === undefined)
-    throw new Fault(
+    throw new KontikiError(
       'REHEARSAL_KEY',
       'the state holds no trust roots: it was taken before the cluster had finished bootstrapping',
       'never',
@@ -144,7 +144,7 @@ export async function replaceTrustRootsForRehearsal(options: {
   try {
     await decryptTrustWithKey(real, decodeHexOrZeros(clusterKey), decodeHexOrZeros(record.sealed));
   } catch (error) {
-    throw new Fault(
+    throw new KontikiError(
       'REHEARSAL_KEY',
       `the key does not decrypt the trust roots: ${errorMessageOf(error)}`,
       'never',

@@ -2,7 +2,7 @@
  * Reads the data directory of a stopped node: its identity, its log, and the state that results from the log. A damaged
  * log is read as far as it is intact, because it may be the last copy and reading it affects no vote.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { NodeKeys, StoredNodeIdentity } from '#src/cluster/identity.ts';
@@ -46,7 +46,7 @@ export interface StoppedNodeRaftLog extends ReplayedWalState {
   diverged: string | undefined;
 }
 
-/** Reads the log of a stopped node. Faults: WAL_FOREIGN, WAL_VERSION; WAL_REPAIRING in the middle of a repair. */
+/** Reads the log of a stopped node. @throws WAL_FOREIGN, WAL_VERSION; WAL_REPAIRING in the middle of a repair. */
 export async function readStoppedNodeRaftLog({ place, disk, path }: StoppedNodeDirectory): Promise<StoppedNodeRaftLog> {
   const { repairTo, trouble } = await earlierRepair(place, path);
   const names = await disk.list(place.directory);
@@ -55,7 +55,7 @@ export async function readStoppedNodeRaftLog({ place, disk, path }: StoppedNodeD
     const sound = await recoverWal(place, names);
     return { ...sound, sound, trouble, repairTo, configuration: configurationIn(sound), diverged };
   } catch (error) {
-    if (!isFault(error, 'WAL_CORRUPT')) throw error;
+    if (!isKontikiError(error, 'WAL_CORRUPT')) throw error;
     const left = await salvageWal(place, names, { distrustSnapshots: false, lastCopy: true });
     const { hardState, snapshot, entries, configuration } = left;
     return {
@@ -84,13 +84,13 @@ async function earlierRepair(
         trouble: `it was damaged, and its leader had not refilled it yet: ${note.why}`,
       };
   } catch (error) {
-    if (!isFault(error, 'WAL_CORRUPT')) throw error;
+    if (!isKontikiError(error, 'WAL_CORRUPT')) throw error;
     return {
       repairTo: Infinity,
       trouble: 'it was damaged, and the record of its last acknowledged entry is damaged too',
     };
   }
-  throw new Fault(
+  throw new KontikiError(
     'WAL_REPAIRING',
     `${path} stopped while installing a repaired log; start the node once to finish that`,
     'never',
@@ -118,8 +118,8 @@ export function certainCommitIndexOf(left: StoppedNodeDirectory, log: StoppedNod
 }
 
 /**
- * Returns the state after applying entries up to `upTo`, or all entries. Faults: WAL_CORRUPT if the snapshot cannot be
- * read.
+ * Returns the state after applying entries up to `upTo`, or all entries.
+ * @throws WAL_CORRUPT if the snapshot cannot be read.
  */
 export async function replayLogIntoStore(
   left: StoppedNodeDirectory,
@@ -133,8 +133,8 @@ export async function replayLogIntoStore(
     try {
       for await (const chunk of readSnapshotFile(left.disk, path, log.snapshot)) reader.push(chunk);
     } catch (error) {
-      if (!isFault(error, 'WAL_CORRUPT') && !isFault(error, 'DISK_NOT_FOUND')) throw error;
-      throw new Fault(
+      if (!isKontikiError(error, 'WAL_CORRUPT') && !isKontikiError(error, 'DISK_NOT_FOUND')) throw error;
+      throw new KontikiError(
         'WAL_CORRUPT',
         `the state up to index ${log.snapshot.meta.index} is lost: ${errorMessageOf(error)}`,
         'never',

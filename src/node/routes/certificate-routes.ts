@@ -7,7 +7,7 @@
  *   POST   access         {name, lifeSeconds, role, namespace}: makes a kubeconfig's certificate; without a role it may do everything
  *   DELETE access/ID      withdraws it, by its id or name
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { ACCESS_GROUP_PREFIX, parseKubeconfigRequest } from '#src/cluster/access.ts';
 import { issueKubeconfigCredentials } from '#src/cluster/cluster.ts';
@@ -82,22 +82,26 @@ function decoded(part: string): string {
   }
 }
 
-/** Parses the body of a certificate rotation request. Faults: CLUSTER_REQUEST. */
+/** Parses the body of a certificate rotation request. @throws CLUSTER_REQUEST. */
 function parseRotation(body: unknown): { action: 'rotate' | 'finish'; roots: KeyRotationTarget[] } {
   const { action, roots } = (body ?? {}) as { action?: unknown; roots?: unknown };
   if (action !== 'rotate' && action !== 'finish')
-    throw new Fault('CLUSTER_REQUEST', `action ${quoteReceivedValue(action)} is neither rotate nor finish`, 'never');
+    throw new KontikiError(
+      'CLUSTER_REQUEST',
+      `action ${quoteReceivedValue(action)} is neither rotate nor finish`,
+      'never',
+    );
   const wrong = Array.isArray(roots)
     ? roots.find((name) => !KEY_ROTATION_TARGETS.includes(name as KeyRotationTarget))
     : roots;
   if (!Array.isArray(roots) || roots.length === 0 || wrong !== undefined)
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_REQUEST',
       `roots must be a list of ${KEY_ROTATION_TARGETS.join(', ')}; ${quoteReceivedValue(wrong)} is not`,
       'never',
     );
   if (action === 'finish' && roots.includes(CLUSTER_KEY_NAME))
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_REQUEST',
       `${CLUSTER_KEY_NAME} needs no --finish: the old key no longer encrypts anything`,
       'never',

@@ -3,7 +3,7 @@
  * codes.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { parseAnonymousJson } from '#src/base/strict-json.ts';
 import type { NodeHttpRoute, RouteAccessRequirement, RouteReply } from '#src/server/apiserver/route.ts';
@@ -31,7 +31,9 @@ export async function readJsonRequestBody(request: HttpRequest, bytesMax = BODY.
   try {
     return JSON.parse(new TextDecoder().decode(await request.body({ ...BODY, bytesMax })));
   } catch (error) {
-    throw isFault(error) ? error : new Fault('CLUSTER_REQUEST', 'the request body is not valid JSON', 'never', error);
+    throw isKontikiError(error)
+      ? error
+      : new KontikiError('CLUSTER_REQUEST', 'the request body is not valid JSON', 'never', error);
   }
 }
 
@@ -41,13 +43,13 @@ export async function readAnonymousJsonBody(request: HttpRequest): Promise<unkno
   try {
     return parseAnonymousJson(bytes);
   } catch (error) {
-    throw new Fault('CLUSTER_REQUEST', 'the request body is not valid JSON', 'never', error);
+    throw new KontikiError('CLUSTER_REQUEST', 'the request body is not valid JSON', 'never', error);
   }
 }
 
 function refusal(error: unknown): RouteReply | undefined {
   if (error instanceof ApiError) return undefined;
-  if (!isFault(error)) return { status: 500, body: { message: errorMessageOf(error) } };
+  if (!isKontikiError(error)) return { status: 500, body: { message: errorMessageOf(error) } };
   const conflicts = ['CLUSTER_NAME_TAKEN', 'REPLICA_VERSION'];
   let status = error.retry === 'never' ? 400 : 503;
   if (error.code === 'CLUSTER_TOKEN') status = 401;

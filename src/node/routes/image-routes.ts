@@ -6,7 +6,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { NAMESPACES, NODES, PODS } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
@@ -76,12 +76,16 @@ export function imageRoutes({
   async function load(call: HttpRouteCall): Promise<unknown> {
     const { request, query } = call;
     const namespace = namespaceOf(call);
-    if (!request.parts) throw new Fault('CLUSTER_REQUEST', 'the body of the request is the file', 'never');
+    if (!request.parts) throw new KontikiError('CLUSTER_REQUEST', 'the body of the request is the file', 'never');
     if (namespace !== undefined && (await client.get(NAMESPACES, namespace)).metadata?.deletionTimestamp !== undefined)
-      throw new Fault('CLUSTER_REQUEST', `the namespace ${namespace} is being deleted, and takes no images`, 'never');
+      throw new KontikiError(
+        'CLUSTER_REQUEST',
+        `the namespace ${namespace} is being deleted, and takes no images`,
+        'never',
+      );
     const nodes = await client.list(NODES);
     if (loads >= LOADS_AT_ONCE_MAX)
-      throw new Fault('CLUSTER_REQUEST', `this node is loading ${loads} archives; try again later`, 'later');
+      throw new KontikiError('CLUSTER_REQUEST', `this node is loading ${loads} archives; try again later`, 'later');
     loads += 1;
     try {
       const options = { namespace, name: query.get('name') ?? undefined };
@@ -97,7 +101,7 @@ export function imageRoutes({
     const namespace = namespaceOf(call);
     const pod = await podWith(client, { image, namespace });
     if (pod !== undefined)
-      throw new Fault(
+      throw new KontikiError(
         'CLUSTER_REQUEST',
         `the Pod ${pod} uses ${image}; give it another image or delete it first`,
         'never',
@@ -133,7 +137,7 @@ export function architectureWarnings(architectures: readonly string[], nodes: re
 function imageOf(body: unknown): string {
   const { image } = (body ?? {}) as { image?: unknown };
   if (typeof image === 'string' && image !== '') return image;
-  throw new Fault('CLUSTER_REQUEST', 'image: the name of an image is needed', 'never');
+  throw new KontikiError('CLUSTER_REQUEST', 'image: the name of an image is needed', 'never');
 }
 
 /** Finds a Pod that could not restart without the image, and returns its `NAMESPACE/NAME`. */
@@ -171,7 +175,7 @@ async function* untilIdle(parts: AsyncIterable<Uint8Array>, clock: Clock): Async
   for (;;) {
     const { promise, resolve, reject } = Promise.withResolvers<IteratorResult<Uint8Array>>();
     const timer = clock.after(UPLOAD_IDLE_MS, () =>
-      reject(new Fault('CLUSTER_REQUEST', `no data came for ${UPLOAD_IDLE_MS / 1000} s`, 'never')),
+      reject(new KontikiError('CLUSTER_REQUEST', `no data came for ${UPLOAD_IDLE_MS / 1000} s`, 'never')),
     );
     reader.next().then(resolve, reject);
     const next = await promise.finally(() => timer.cancel());

@@ -13,7 +13,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { assert, errorMessageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/errors.ts';
 import {
   type LogSearchEntry,
   mergeLogs,

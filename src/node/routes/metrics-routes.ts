@@ -8,7 +8,7 @@
  *   queries
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { withWebhookAuthorization } from '#src/server/apiserver/webhook-authorization.ts';
 import {
   requirePathPermission,
@@ -139,7 +139,7 @@ export function createMetricsRoutes({
 function refusal(error: unknown): RouteReply | undefined {
   if (isApiError(error)) return undefined;
   return {
-    status: isFault(error) ? 503 : 500,
+    status: isKontikiError(error) ? 503 : 500,
     body: { status: 'error', errorType: 'unavailable', error: errorMessageOf(error) },
   };
 }

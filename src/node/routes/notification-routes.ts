@@ -1,6 +1,6 @@
 /** The routes of `kontiki notify`. Messages are tested from a server, because that is where they will come from. */
 import { NAMESPACES } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { InvalidFieldError, mappingValidator, optionalValidator, stringValidator } from '#src/base/validators.ts';
 import { type Client, found } from '#src/client/client.ts';
@@ -119,7 +119,7 @@ const route = (task: string, answer: (given: Record<string, unknown>) => Promise
     },
   );
 
-const refused = (message: string): Fault => new Fault('NOTIFY_REFUSED', message, 'never');
+const refused = (message: string): KontikiError => new KontikiError('NOTIFY_REFUSED', message, 'never');
 
 function viewOf(receiver: NotificationReceiver): ReceiverView {
   const { name, type, namespace, logs } = receiver;

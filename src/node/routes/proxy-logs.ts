@@ -3,7 +3,7 @@
  * container `proxy` of a Pod `ingress/NAME`, in its namespace.
  */
 import { fanOut } from '#src/base/fan-out.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import {
@@ -52,7 +52,7 @@ export function withProxyLogs(
     });
     // A node of an earlier release has no such search, and a node that is away is named once.
     const failed = proxies.away.filter(
-      ({ node, error }) => !isFault(error, 'WIRE_NO_METHOD') && answers.some((one) => one.node === node),
+      ({ node, error }) => !isKontikiError(error, 'WIRE_NO_METHOD') && answers.some((one) => one.node === node),
     );
     const away = failed.map(({ node, error }) => ({ node: `the proxy of ${node}`, why: errorMessageOf(error) }));
     return { answers, away: [...containers.away, ...away] };
@@ -77,7 +77,7 @@ function queryFor(node: string, request: LogSearchRequest & Partial<LogFollowReq
 function checked(reply: unknown): AccessLogResult {
   if (isAccessLogResult(reply)) return reply;
   const error = isRecord(reply) && typeof reply['error'] === 'string' ? reply['error'] : 'its reply is not valid';
-  throw new Fault('INGRESS_BAD_REPLY', error.slice(0, ERROR_CHARS_MAX), 'never');
+  throw new KontikiError('INGRESS_BAD_REPLY', error.slice(0, ERROR_CHARS_MAX), 'never');
 }
 
 function joined(answer: LogResponse, found: AccessLogResult | undefined, { namespaces }: LogFilter): LogResponse {

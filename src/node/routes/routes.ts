@@ -24,7 +24,7 @@ import { pause } from '#src/base/loop.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { TrustRotator } from '#src/cluster/rotator.ts';
 import { createCertificateRoutes } from './certificate-routes.ts';
@@ -218,9 +218,13 @@ function createReach(options: {
       typeof secret === 'string' &&
       (await records.tokens.isGood(sha256HexOfText(ports.crypto, secret), ports.clock.wallMs()));
     if (!isGood)
-      throw new Fault('CLUSTER_TOKEN', 'the join token is not from this cluster, or is no longer valid', 'never');
+      throw new KontikiError(
+        'CLUSTER_TOKEN',
+        'the join token is not from this cluster, or is no longer valid',
+        'never',
+      );
     if (role === 'server' && (await records.tokens.isForAgentsOnly(sha256HexOfText(ports.crypto, secret))))
-      throw new Fault('CLUSTER_TOKEN', 'the join token admits agents only', 'never');
+      throw new KontikiError('CLUSTER_TOKEN', 'the join token admits agents only', 'never');
     if (place === undefined) return {};
     const at = place.lastIndexOf(':');
     const target = { type: 'tcp', host: place.slice(0, at), port: Number(place.slice(at + 1)) } as const;
@@ -243,7 +247,7 @@ interface MemberChanges {
   join(body: unknown): Promise<unknown>;
   /** Promotes, demotes or removes a member, or makes a similar change. Returns a sentence that says what was done. */
   change(body: unknown): Promise<unknown>;
-  /** Faults: CLUSTER_NO_LEADER, CLUSTER_REMOVING. */
+  /** @throws CLUSTER_NO_LEADER, CLUSTER_REMOVING. */
   requireRemovalPossible(name: string): void;
 }
 
@@ -265,7 +269,7 @@ function createMemberChanges(options: {
     const { leader } = membership.status();
     if (leader !== undefined) return leader;
     const why = noLeaderReason(membership, wire) ?? 'the leader has just changed; try again';
-    throw new Fault('CLUSTER_NO_LEADER', why, 'later');
+    throw new KontikiError('CLUSTER_NO_LEADER', why, 'later');
   }
 
   /** Does the work here if this node is the leader, and otherwise forwards the request to the leader. */
@@ -321,7 +325,7 @@ function createMemberChanges(options: {
           return await byLeader(MEMBERS_METHOD, body, change);
         } catch (error) {
           // The request is retried, because a leader that is to be removed first transfers its leadership.
-          if (!isFault(error, 'REPLICA_NOT_LEADER') || attempt >= LEADER_ATTEMPTS_MAX) throw error;
+          if (!isKontikiError(error, 'REPLICA_NOT_LEADER') || attempt >= LEADER_ATTEMPTS_MAX) throw error;
         }
         await pause(clock, LEADER_PAUSE_MS);
       }

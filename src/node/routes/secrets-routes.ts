@@ -4,7 +4,7 @@
  * - POST secrets: an `EncryptionCommand`; a resource is named as for kubectl
  * - GET secrets/key: the key that decrypts backups
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { EncryptionCommand } from '#src/server/registry/encryption/orders.ts';
@@ -30,11 +30,11 @@ export function createSecretsRoutes(options: {
   ];
 }
 
-/** Parses an encryption command. Faults: CLUSTER_REQUEST. */
+/** Parses an encryption command. @throws CLUSTER_REQUEST. */
 function orderOf(body: unknown, kinds: Registry['kinds']): EncryptionCommand {
   const { action, name = '' } = (body ?? {}) as { action?: unknown; name?: unknown };
   if (typeof action !== 'string' || !ACTIONS.includes(action) || typeof name !== 'string')
-    throw new Fault(
+    throw new KontikiError(
       'CLUSTER_REQUEST',
       `action must be one of ${ACTIONS.join(', ')}, and name must be a string`,
       'never',
@@ -49,7 +49,7 @@ function orderOf(body: unknown, kinds: Registry['kinds']): EncryptionCommand {
     );
   if (kind === undefined) {
     const message = `'${name.slice(0, 100)}' is not a resource of this cluster; name it as for kubectl: secrets, configmaps, widgets.example.com`;
-    throw new Fault('CLUSTER_REQUEST', message, 'never');
+    throw new KontikiError('CLUSTER_REQUEST', message, 'never');
   }
   return { action, resource: kind.storagePrefix.slice(0, -1) };
 }

@@ -51,7 +51,7 @@ export interface WhyCommandTarget {
 
 export interface WhyCommandService {
   answer: (call: Pick<HttpRouteCall, 'query' | 'identity' | 'sender'>) => Promise<unknown>;
-  /** Produces the `kontiki why` explanation of an object for another component of the program. Faults: ApiError. */
+  /** Produces the `kontiki why` explanation of an object for another component of the program. @throws ApiError. */
   explain: (identity: Identity, asked: WhyCommandTarget) => Promise<CauseChainExplanation>;
   /** Asks the leader's scheduler about a Pod. */
   placement: ExplanationSources['placement'];

@@ -8,7 +8,7 @@ import {
 } from '#src/api/quantity.ts';
 import { integerRangeValidator, invalidFieldError, type Validator } from '#src/base/validators.ts';
 import { STORE_QUOTA_BYTES_MAX, STORE_QUOTA_BYTES_MIN } from '#src/cluster/store-limit.ts';
-import { InvalidSettingFault, settingSection } from './setting-row.ts';
+import { InvalidSettingError, settingSection } from './setting-row.ts';
 
 const MIB = 1024 * 1024;
 
@@ -99,12 +99,12 @@ export const nodeProcessMemoryBytes = (
   host: { memoryBytes: number; memoryLimitBytes?: number },
 ): number => Math.min(host.memoryBytes, host.memoryLimitBytes ?? Infinity) / hostShare.count;
 
-/** Checks that the reserved resources leave capacity for Pods. Faults: CONFIG_INVALID. */
+/** Checks that the reserved resources leave capacity for Pods. @throws CONFIG_INVALID. */
 export function requireCapacityForPods(settings: Share, machine: CpuAndMemory): void {
   const capacity = nodeCapacityOf(settings, machine);
   const { cpuMillis = 0, memoryBytes = 0 } = settings.reserved ?? {};
   const tooMuch = (field: string, value: string, has: string) =>
-    new InvalidSettingFault(invalidFieldError(field, value, `less than the ${has} that this node has`));
+    new InvalidSettingError(invalidFieldError(field, value, `less than the ${has} that this node has`));
   if (cpuMillis > 0 && cpuMillis >= capacity.cpuMillis)
     throw tooMuch('reserved.cpu', `${cpuMillis}m`, `${capacity.cpuMillis}m`);
   if (memoryBytes > 0 && memoryBytes >= capacity.memoryBytes)

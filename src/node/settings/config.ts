@@ -45,7 +45,7 @@ const ALL_SETTINGS = settingSection(
   },
 );
 
-/** Validates the settings from a configuration file or flags. Faults: CONFIG_INVALID, AUDIT_POLICY. */
+/** Validates the settings from a configuration file or flags. @throws CONFIG_INVALID, AUDIT_POLICY. */
 export const parseNodeConfig = (input: unknown): NodeConfig => parseSetting(ALL_SETTINGS, input, '');
 
 /**

@@ -1,5 +1,5 @@
 /** What a row in the table of node settings holds, and how a section of rows is validated. Pure. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import {
   defaultValidator,
@@ -77,7 +77,7 @@ export function flattenSettingRows(rows: SettingRows, prefix = ''): [path: strin
 }
 
 /** A setting whose value cannot be used. */
-export class InvalidSettingFault extends Fault {
+export class InvalidSettingError extends KontikiError {
   /** The setting's path, such as `join.tokenFile`. */
   readonly field: string;
 
@@ -87,11 +87,11 @@ export class InvalidSettingFault extends Fault {
   }
 }
 
-/** Runs the check of the setting at `path`. Faults: CONFIG_INVALID. */
+/** Runs the check of the setting at `path`. @throws CONFIG_INVALID. */
 export function parseSetting<T>(check: Validator<T>, value: unknown, path: string): T {
   try {
     return check(value, path);
   } catch (error) {
-    throw error instanceof InvalidFieldError ? new InvalidSettingFault(error) : error;
+    throw error instanceof InvalidFieldError ? new InvalidSettingError(error) : error;
   }
 }

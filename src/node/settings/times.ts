@@ -67,7 +67,7 @@ export const TIMES_SECTION = settingSection(TIME_ROWS, (times, given) => {
   return times;
 });
 
-/** Parses the setting `times`, with defaults for the values that are not given. Faults: CONFIG_INVALID. */
+/** Parses the setting `times`, with defaults for the values that are not given. @throws CONFIG_INVALID. */
 export const parseNodeTimingSettings = (input: unknown): NodeTimingSettings =>
   parseSetting(TIMES_SECTION, input ?? {}, 'times');
 

@@ -6,7 +6,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { VOLUME_SNAPSHOT_API_GROUP, VOLUME_SNAPSHOTS, type VolumeSnapshot } from '#src/api/snapshots.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
@@ -50,8 +50,8 @@ export class FileSystemRepairs {
 
   /**
    * Returns the state of the volume's repair, and starts one unless one is running. `snapshot` comes from an earlier
-   * answer. If this server does not know that repair, it starts again with the same snapshot. Faults: VOLUME_REPAIR,
-   * VOLUME_MOUNTED.
+   * answer. If this server does not know that repair, it starts again with the same snapshot.
+   * @throws VOLUME_REPAIR, VOLUME_MOUNTED.
    */
   async advance(target: VolumeToRepair, snapshot: string | undefined): Promise<FileSystemRepairState> {
     const { id } = target.record;
@@ -110,7 +110,7 @@ export class FileSystemRepairs {
 const isRunning = ({ state }: FileSystemRepairState): boolean => state === 'snapshotting' || state === 'checking';
 
 function refuse(why: string): never {
-  throw new Fault('VOLUME_REPAIR', why, 'never');
+  throw new KontikiError('VOLUME_REPAIR', why, 'never');
 }
 
 function claimToRepair({ record, volume, nodes }: VolumeToRepair): Claim {

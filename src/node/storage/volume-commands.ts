@@ -1,5 +1,5 @@
 /** Decodes the requests of `kontiki volume`, whose field names are shared with commands of other releases. Pure. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { boundedStringCheck, findInvalidField, optionalCheck } from '#src/base/shape.ts';
 
 /** `claim` is `namespace/name`, or the id of a volume. */
@@ -21,14 +21,18 @@ const REPAIR_FIELDS = { claim: NAME, snapshot: optionalCheck(NAME) };
 
 type CommandBody = { claim: string; force?: unknown } & Partial<Record<(typeof VERBS)[number], string>>;
 
-/** The body has `claim`, and exactly one of the verbs, with the name of a node or ''. Faults: VOLUME_COPIES. */
+/** The body has `claim`, and exactly one of the verbs, with the name of a node or ''. @throws VOLUME_COPIES. */
 export function parseVolumeCommand(body: unknown): VolumeCommand {
   const invalid = findInvalidField(body, COMMAND_FIELDS);
-  if (invalid !== undefined) throw new Fault('VOLUME_COPIES', `${invalid} must be a name`, 'never');
+  if (invalid !== undefined) throw new KontikiError('VOLUME_COPIES', `${invalid} must be a name`, 'never');
   const { claim, force, ...nodes } = body as CommandBody;
   const [verb, ...others] = VERBS.filter((one) => nodes[one] !== undefined);
   if (verb === undefined || others.length > 0)
-    throw new Fault('VOLUME_COPIES', 'one of `add`, `remove`, `use`, `discard` and `verify` must be given', 'never');
+    throw new KontikiError(
+      'VOLUME_COPIES',
+      'one of `add`, `remove`, `use`, `discard` and `verify` must be given',
+      'never',
+    );
   const node = nodes[verb]!;
   switch (verb) {
     case 'add':
@@ -44,9 +48,9 @@ export function parseVolumeCommand(body: unknown): VolumeCommand {
   }
 }
 
-/** `snapshot` is given when the request follows a repair that has started. Faults: VOLUME_REPAIR. */
+/** `snapshot` is given when the request follows a repair that has started. @throws VOLUME_REPAIR. */
 export function parseVolumeRepairRequest(body: unknown): { claim: string; snapshot?: string } {
   const invalid = findInvalidField(body, REPAIR_FIELDS);
-  if (invalid !== undefined) throw new Fault('VOLUME_REPAIR', `${invalid} must be a name`, 'never');
+  if (invalid !== undefined) throw new KontikiError('VOLUME_REPAIR', `${invalid} must be a name`, 'never');
   return body as { claim: string; snapshot?: string };
 }

@@ -8,7 +8,7 @@ import { brokenPathPeerOf, hasBadLink, isMachineDegraded, machineLossOf } from '
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { isClaimBound } from '#src/api/volume-binding.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createLoop, pause, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -266,7 +266,7 @@ export class ServerVolumes {
     return { volumes, unable: nodesWithoutProcess(state) };
   }
 
-  /** Runs a command of `kontiki volume`, given as the body of its request. Faults: VOLUME_*. */
+  /** Runs a command of `kontiki volume`, given as the body of its request. @throws VOLUME_*. */
   async runCommand(body: unknown): Promise<void> {
     const command = parseVolumeCommand(body);
     const record = await this.#recordNamed(command.claim);
@@ -286,24 +286,25 @@ export class ServerVolumes {
     }
   }
 
-  /** Starts or follows the repair of a file system. Faults: VOLUME_*. */
+  /** Starts or follows the repair of a file system. @throws VOLUME_*. */
   async repair(body: unknown): Promise<FileSystemRepairState> {
     const { claim, snapshot } = parseVolumeRepairRequest(body);
-    if (this.#repairs === undefined) throw new Fault('VOLUME_REPAIR', 'this server has no volume process', 'elsewhere');
+    if (this.#repairs === undefined)
+      throw new KontikiError('VOLUME_REPAIR', 'this server has no volume process', 'elsewhere');
     const record = await this.#recordNamed(claim);
     const volume = this.#objects.boundVolumeOf(record.id);
     return await this.#repairs.advance({ record, volume, nodes: this.#objects.attachedNodesOf(record.id) }, snapshot);
   }
 
   /**
-   * Call this before a node leaves the cluster. Returns the data that only that node has. Faults: VOLUME_LAST_COPY,
-   * unless `isAccepted` is true.
+   * Call this before a node leaves the cluster. Returns the data that only that node has.
+   * @throws VOLUME_LAST_COPY, unless `isAccepted` is true.
    */
   async beforeRemoval(node: string, isAccepted: boolean): Promise<string[]> {
     const { volumes } = await this.view();
     const lost = volumes.flatMap((volume) => describeVolumeLossIfNodeLeaves(node, volume));
     if (lost.length > 0 && !isAccepted)
-      throw new Fault(
+      throw new KontikiError(
         'VOLUME_LAST_COPY',
         `${node} has ${lost.join(', ')}. Move the data first ('kontiki volume move'), or add --leave-volumes if it is lost already or the node will rejoin with its disk`,
         'never',
@@ -385,7 +386,7 @@ export class ServerVolumes {
 
   async #discardFoundVolume({ id, isFound }: VolumeRecord): Promise<void> {
     if (isFound !== true || this.#objects.persistentVolumesOf(id).length > 0)
-      throw new Fault(
+      throw new KontikiError(
         'VOLUME_COPIES',
         `${id} is deleted with its PersistentVolume; to discard a replica that is set aside, name its node`,
         'never',

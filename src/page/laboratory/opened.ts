@@ -61,7 +61,7 @@ export function parseLabFiles(texts: readonly OpenedFileText[]): OpenedLabFile {
   try {
     return { kind: 'results', results: shownOf(all.length === 1 ? first.results : mergeExperimentResults(all)) };
   } catch (error) {
-    // The laboratory's own Faults are rethrown, because they already include a remedy. Any other error comes from a
+    // The laboratory's own KontikiErrors are rethrown, because they already include a remedy. Any other error comes from a
     // missing or invalid field.
     if (error instanceof Error && 'code' in error) throw error;
     throw new Error(`${texts.map(({ name }) => name).join(', ')}: the results are incomplete`, { cause: error });

@@ -45,7 +45,7 @@ export function memberStatesAtStep(rows: readonly TraceRow[], at: number): Map<s
   return states;
 }
 
-const isFault = ({ step }: TraceRow): boolean => step.type === 'fault';
+const isKontikiError = ({ step }: TraceRow): boolean => step.type === 'fault';
 const isVerdict = ({ step }: TraceRow): boolean => step.type === 'fault' && step.isVerdict === true;
 
 /**
@@ -61,8 +61,8 @@ export function traceStepForKey(rows: readonly TraceRow[], at: number, key: stri
   if (key === 'PageUp') return within(at - 20);
   if (key === 'Home') return 0;
   if (key === 'End') return last;
-  if (key === 'n') return found(rows.findIndex((row, i) => i > at && isFault(row)));
-  if (key === 'N') return found(rows.findLastIndex((row, i) => i < at && isFault(row)));
+  if (key === 'n') return found(rows.findIndex((row, i) => i > at && isKontikiError(row)));
+  if (key === 'N') return found(rows.findLastIndex((row, i) => i < at && isKontikiError(row)));
   if (key === 'v') return found(rows.findLastIndex(isVerdict));
   return undefined;
 }

@@ -1,5 +1,5 @@
 /** The page's end of the worker that runs the nodes. It keeps the run in the address, and loads the run of a new address. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { PlayerCommand, PlayerFrame } from '#src/lab/playground/messages.ts';
 import { EMPTY_SCRIPT, scriptFromFragment, scriptToFragment } from '#src/lab/playground/script.ts';
 import { ObservableValue } from '../parts/store.ts';

@@ -4,7 +4,7 @@
  * its runs form a tree. In another state the search only walks down that tree, and runs the code again only where an
  * answer is new. A rollout with a hundred thousand states needs about a thousand runs.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { StateDraft } from './state.ts';
 
 /** A question about a state, which may also change it. Equal answers must be identical, since they are keys of a Map. */

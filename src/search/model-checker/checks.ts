@@ -25,7 +25,7 @@ import { IDLE_DAEMON_SET_GUARANTEES } from './idle/owners.ts';
 import { IDLE_SERVICE_GUARANTEES } from './idle/services.ts';
 import { IDLE_STATEFUL_SET_GUARANTEES } from './idle/stateful-sets.ts';
 import { checkReadyPods, READY_PODS, type ServiceReadiness } from './ready-pods.ts';
-import { type ActorStory, storyFault } from './story.ts';
+import { type ActorStory, storyError } from './story.ts';
 import type { StoryAnswer, StoryTally } from './tally.ts';
 import { VOLUME_GUARANTEES } from './volumes.ts';
 
@@ -66,7 +66,7 @@ export class StoryChecks {
   readonly #tally: StoryTally;
   readonly #named: ReadonlySet<string>;
 
-  /** `module` has the exports of the story's `invariants`. Faults: LAB_INVARIANT; SIM_STORY for a wrong name. */
+  /** `module` has the exports of the story's `invariants`. @throws LAB_INVARIANT; SIM_STORY for a wrong name. */
   constructor(story: ActorStory, module: Record<string, unknown> | undefined, tally: StoryTally) {
     const { invariants, waive, require = [], readyPods = {} } = story;
     this.#readyPods = readyPods;
@@ -89,10 +89,10 @@ export class StoryChecks {
       story.reconciler === undefined ? BUILT_IN.filter((name) => !replaced.includes(name)) : OF_RECONCILERS;
     const all = [...builtIn, ...expected, ...ownNames];
     for (const name of ownNames.filter((one) => builtIn.includes(one)))
-      throw storyFault(story, `the invariant '${name}' has the name of a built-in one; rename it`);
+      throw storyError(story, `the invariant '${name}' has the name of a built-in one; rename it`);
     for (const [field, names] of Object.entries({ waive, require }))
       for (const name of names.filter((one) => !all.includes(one)))
-        throw storyFault(story, `'${field}' has '${name}'; the guarantees are ${all.join(', ')}`);
+        throw storyError(story, `'${field}' has '${name}'; the guarantees are ${all.join(', ')}`);
     this.names = all.filter((name) => !waive.includes(name));
     for (const name of [...require, ...expected, ...ownNames]) if (this.names.includes(name)) tally.require(name);
   }
@@ -123,7 +123,7 @@ export class StoryChecks {
     });
   }
 
-  /** Faults: LAB_INVARIANT. */
+  /** @throws LAB_INVARIANT. */
   askInvariants({ isQuiet, facts }: StoryView, listObjects: () => readonly KubeObject[]): StoryAnswer[] {
     if (this.#own.length === 0) return [];
     const state = { objects: listObjects(), isQuiet, faults: facts.faults };

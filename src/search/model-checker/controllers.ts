@@ -20,7 +20,7 @@ import { volumeClaimController } from '#actors/volume-claim/volume-claims.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { labelMapMatcher } from '#src/api/selectors.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { ServerCache } from '#src/client/cache.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { ChangeHandler, IndexFunction } from '#src/client/object-copy.ts';

@@ -8,7 +8,7 @@ import {
 } from '#actors/controllers/reconcile.ts';
 import { type IntentRetryState, planExecutorMachine } from '#actors/machine.ts';
 import type { ActorIntent } from '#actors/plan.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { AnswerTree, Questioning } from './answers.ts';
 import { ChartCoverage } from './charts.ts';
 import type { StoryControllers } from './controllers.ts';

@@ -9,7 +9,7 @@ import { type OpenCreateNames, withIdempotentCreates } from '#actors/controllers
 import type { ActorIntent } from '#actors/plan.ts';
 import { type HostSafeguards, mayObserve } from '#actors/safeguards.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Client, Write } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';

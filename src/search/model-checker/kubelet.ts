@@ -23,7 +23,7 @@ import {
 import { controllerOf, formatTime, isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { fnvText } from '#src/base/fnv1a.ts';
 import { storyNodeAddress } from './nodes.ts';
 import { type PretendedState, pretendPod } from './pretended-pod-status.ts';

@@ -6,7 +6,7 @@ import { fenceOfWrite, type HostSafeguards, mustCatchUpAsLeader } from '#actors/
 import { ApiError } from '#src/api/api-error.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { ReplicaSet } from '#src/api/objects/workloads.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { AnswerTree, Questioning } from './answers.ts';
 import { isGarbage } from './collector.ts';
 import type { StoryControllers } from './controllers.ts';
@@ -51,7 +51,11 @@ export const LEADER_MARKS = [
 ] as const;
 
 const REFUSED = new ApiError(403, 'Forbidden', 'the write was refused');
-const UNANSWERED = new Fault('REPLICA_OUTCOME_UNKNOWN', 'the write timed out; it may or may not be applied', 'later');
+const UNANSWERED = new KontikiError(
+  'REPLICA_OUTCOME_UNKNOWN',
+  'the write timed out; it may or may not be applied',
+  'later',
+);
 
 /** What goes wrong with a proposal: the write of this index is refused, or the answer or the request is lost. */
 type Mishap = number | 'answer' | 'request';
@@ -356,7 +360,7 @@ const woken = (actor: Actor): Actor => ({ ...actor, isWoken: true, dueAtMs: unde
 /** Returns `Proposal.outdated` for requests that are sent now. `isFromCache` says that no answer has gone into them. */
 function outdatedWrites(draft: StateDraft, { requests }: PendingRequests, isFromCache: boolean): number {
   if (requests.length > PROPOSAL_REQUESTS_MAX)
-    throw new Fault(
+    throw new KontikiError(
       'SIM_STORY',
       `a controller sends ${requests.length} writes at once, and the search takes ${PROPOSAL_REQUESTS_MAX}; use fewer replicas`,
       'never',

@@ -13,7 +13,7 @@ import { buildLifecycle } from '#actors/life.ts';
 import { loadStateMachineOverrides } from '#actors/lifecycles.ts';
 import { podMachine } from '#actors/pod/pod.ts';
 import { hostSafeguardsWithout } from '#actors/safeguards.ts';
-import { assert, isFault } from '#src/base/fault.ts';
+import { assert, isKontikiError } from '#src/base/errors.ts';
 import type {
   GuaranteeViolation,
   SimGraphCoverage,
@@ -47,7 +47,7 @@ import { StoryScheduler } from './scheduler.ts';
 import { type ActorsState, keyOfActorsState, StateDraft, type StepEvent } from './state.ts';
 import { type ActorStep, type PossibleStep, removeWaitingSteps } from './steps.ts';
 import { StoryStore } from './store.ts';
-import { type ActorStory, describeUserStep, storyFault } from './story.ts';
+import { type ActorStory, describeUserStep, storyError } from './story.ts';
 import { StorySurroundings } from './surroundings.ts';
 import { type StateJudgement, StoryTally } from './tally.ts';
 import { controlledKindsOf, StoryUser } from './user.ts';
@@ -149,7 +149,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
     },
   };
 
-  /** Faults: SIM_STORY, LAB_INVARIANT, LAB_LIFECYCLE and those of `loadModule`, for a story that cannot be played. */
+  /** @throws SIM_STORY, LAB_INVARIANT, LAB_LIFECYCLE and those of `loadModule`, for a story that cannot be played. */
   static async create(story: ActorStory, options: StoryModelOptions): Promise<StoryModel> {
     const load = async (path: string | undefined) => (path === undefined ? undefined : options.loadModule?.(path));
     const model = new StoryModel(story, options, {
@@ -353,7 +353,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       if (!this.#user.canTakeStep(draft)) {
         // After a violation the search tells why. A wait that fails by itself is such a violation too.
         if (this.calmFinding !== undefined || this.#user.waitOf(draft) !== undefined) return !isWrong;
-        throw storyFault(this.story, `step ${told + 1} (${describeUserStep(step)}): there is no such object by then`);
+        throw storyError(this.story, `step ${told + 1} (${describeUserStep(step)}): there is no such object by then`);
       }
       healed = await this.heal(
         await this.after(healed.state, isWrong ? this.#userStep : this.#fromRest(this.#userStep)),
@@ -404,7 +404,7 @@ export class StoryModel implements SimStateGraph<ActorsState, ActorStep> {
       this.#user.takeStep(new StateDraft(state));
       return true;
     } catch (error) {
-      if (isFault(error, 'SIM_STORY')) return false;
+      if (isKontikiError(error, 'SIM_STORY')) return false;
       throw error;
     }
   }

@@ -6,7 +6,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { fnvText } from '#src/base/fnv1a.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Write, WriteOptions } from '#src/client/client.ts';

@@ -1,6 +1,6 @@
 /** Ends the excuses of the workloads that have recovered, in the search and on whole nodes. */
 import type { KubeObject } from '#src/api/object.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { listRecoveredDaemonSets } from './daemon-set-guarantees.ts';
 import { settledStepOf } from './excuses.ts';
 import { listRecoveredWorkloads, type StoryView } from './guarantees.ts';

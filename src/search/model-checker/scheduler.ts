@@ -20,7 +20,7 @@ import { buildStoryNodes } from './nodes.ts';
 import { CLAIM_LANE, NODE_LANE, type ObjectVersion, POD_LANE, remembered, VOLUME_LANE } from './objects.ts';
 import { canPlacementMatter, hasPlacementRules } from './placement.ts';
 import { type ActorsState, storedObjectsOf } from './state.ts';
-import { type ActorStory, storyFault } from './story.ts';
+import { type ActorStory, storyError } from './story.ts';
 import type { StoryTally } from './tally.ts';
 import { bindsClaims } from './volumes.ts';
 
@@ -63,7 +63,7 @@ export class StoryScheduler {
       storesNodes || tally.nodeChoice.isRead || story.triesEveryNode === true || canPlacementMatter(story, nodes[0]!);
   }
 
-  /** Faults: SIM_STORY if the real scheduler might preempt for this Pod. */
+  /** @throws SIM_STORY if the real scheduler might preempt for this Pod. */
   place(state: ActorsState, pod: ObjectVersion): PodPlacement {
     const { lanes } = state;
     const key = `${pod.id} ${lanes[POD_LANE]!.store.id} ${lanes[NODE_LANE]!.store.id} ${lanes[CLAIM_LANE]!.store.id} ${lanes[VOLUME_LANE]!.store.id}`;
@@ -127,7 +127,7 @@ export class StoryScheduler {
     if (spec?.preemptionPolicy === 'Never') return;
     if (!placed.some((other) => (other.spec?.priority ?? 0) < (spec?.priority ?? 0))) return;
     const why = `Pod/${metadata.name} fits on no node and may preempt others, which the search lacks`;
-    throw storyFault(this.#story, `${why}; --target simulator takes that`);
+    throw storyError(this.#story, `${why}; --target simulator takes that`);
   }
 }
 

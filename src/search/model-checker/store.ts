@@ -10,7 +10,7 @@ import { GENERATED_NAME_SUFFIX_LENGTH, generateObjectName } from '#src/api/names
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { NAMESPACES, type ResourceRef, SERVICE_ACCOUNTS } from '#src/api/resources.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { fnvText } from '#src/base/fnv1a.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';

@@ -1,7 +1,7 @@
 /** A story of Kontiki's own controllers: the objects that exist, what the user does to them, and the faults that may happen. */
 import type { HostSafeguardName } from '#actors/safeguards.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { recordWithSameValue } from '#src/search/case-fields.ts';
 import type { OperatorFault } from '#src/sim/story/operator-faults.ts';
 import { manifestsOfStory, titleOfStep, type StoryStep } from '#src/sim/story/steps.ts';
@@ -157,5 +157,5 @@ export function describeActorStory(story: ActorStory): string {
   ].join('');
 }
 
-export const storyFault = (story: ActorStory, why: string): Fault =>
-  new Fault('SIM_STORY', `story '${story.name}': ${why}`, 'never');
+export const storyError = (story: ActorStory, why: string): KontikiError =>
+  new KontikiError('SIM_STORY', `story '${story.name}': ${why}`, 'never');

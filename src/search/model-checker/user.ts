@@ -6,7 +6,7 @@ import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { computeApplyPatch } from '#src/api/patch/apply-patch.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Patch, Write } from '#src/client/client.ts';
 import {
   CASCADES,
@@ -38,7 +38,7 @@ import {
 } from './objects.ts';
 import { type StateDraft, storedObjectsOf } from './state.ts';
 import { CLASS_READERS, type StoryStore } from './store.ts';
-import { type ActorStory, describeUserStep, storyFault } from './story.ts';
+import { type ActorStory, describeUserStep, storyError } from './story.ts';
 import type { StorySurroundings } from './surroundings.ts';
 import { listLateFixedObjects, STORED_ONLY_KINDS } from './understood.ts';
 import { bindsClaims, refuseLateBinding } from './volumes.ts';
@@ -83,7 +83,7 @@ function namespaceOf(object: KubeObject, story: ActorStory): string | undefined 
   return isNamespaced ? (object.metadata?.namespace ?? 'default') : undefined;
 }
 
-/** Returns the kinds whose controllers a story needs. Faults: SIM_STORY for a kind that this world lacks. */
+/** Returns the kinds whose controllers a story needs. @throws SIM_STORY for a kind that this world lacks. */
 export function controlledKindsOf(story: ActorStory): Set<LaneKind> {
   // What a reconciler will create is not known, and its setup may have its roles and the like, which nothing here reads.
   if (story.reconciler !== undefined)
@@ -101,7 +101,7 @@ export function controlledKindsOf(story: ActorStory): Set<LaneKind> {
     if (Object.hasOwn(STORY_KINDS, kind)) return STORY_KINDS[kind]!;
     if (STORED_ONLY_KINDS.has(kind)) return [];
     const known = [...Object.keys({ ...STORY_KINDS, ...FIXED_KINDS }), ...STORED_ONLY_KINDS].join(', ');
-    throw storyFault(story, `${kind}/${metadata?.name} is of a kind that this world lacks; it has ${known}`);
+    throw storyError(story, `${kind}/${metadata?.name} is of a kind that this world lacks; it has ${known}`);
   });
   refuseWaitsForUnwritten(story);
   refuseLateBinding(story);
@@ -122,7 +122,7 @@ function refuseWaitsForUnwritten(story: ActorStory): void {
       : status?.loadBalancer !== undefined ||
         listFieldValues(status, 'type', 'reason').some((one) => UNWRITTEN_CONDITIONS.has(one));
     if (isUnwritten)
-      throw storyFault(
+      throw storyError(
         story,
         `the search does not write the status that the wait for ${step.target} needs; --target simulator takes that`,
       );
@@ -169,7 +169,7 @@ export class StoryUser {
       // The guarantees of Kontiki's own controllers know an object by its title alone.
       const key = story.reconciler === undefined ? title : `${title} ${namespaceOf(object, story)}`;
       if (remembered(namespaces, key, () => namespaceOf(object, story)) !== namespaceOf(object, story))
-        throw storyFault(story, `${title} is in two namespaces; give one of them another name`);
+        throw storyError(story, `${title} is in two namespaces; give one of them another name`);
     }
     const fixed = this.#manifests.flatMap((object) => {
       const resource = FIXED_KINDS[object.kind ?? ''];
@@ -179,12 +179,12 @@ export class StoryUser {
       const earlier = this.fixed.find((one) => isSameObject(one, object));
       if (earlier === undefined) this.fixed.push(object);
       else if (!deepEqual(earlier, object))
-        throw storyFault(story, `${titleOfObject(object)} cannot change in the search; --target simulator takes that`);
+        throw storyError(story, `${titleOfObject(object)} cannot change in the search; --target simulator takes that`);
     }
     // A wait for something that needs such an object would end here, and never in a cluster.
     for (const { title, step } of listLateFixedObjects(story))
       if (story.steps.slice(0, step).some((one) => one.do === 'wait'))
-        throw storyFault(
+        throw storyError(
           story,
           `${title} is needed before step ${step} creates it; apply it earlier, or use --target simulator`,
         );
@@ -199,7 +199,7 @@ export class StoryUser {
         : [];
     });
     await store.createFixed(names, [...fixed, ...classes]).catch((error: unknown) => {
-      throw storyFault(story, errorMessageOf(error));
+      throw storyError(story, errorMessageOf(error));
     });
     if (story.reconciler !== undefined) this.#readable = await store.listFixed(Object.values(FIXED_KINDS));
   }
@@ -254,7 +254,7 @@ export class StoryUser {
     const { told } = draft.history.facts;
     const step = this.#setup.story.steps[told]!;
     const place = `step ${told + 1} (${describeUserStep(step)})`;
-    if (step.do === 'sleep' || step.do === 'pods') throw storyFault(this.#setup.story, `${place}: the search lacks it`);
+    if (step.do === 'sleep' || step.do === 'pods') throw storyError(this.#setup.story, `${place}: the search lacks it`);
     const slots = step.do === 'apply' ? this.#apply(draft, step, place) : this.#change(draft, step, place);
     draft.history = draft.history.after('tell', () => ({ told: told + 1 }));
     if (this.asked[told + 1] !== undefined) return;
@@ -273,7 +273,7 @@ export class StoryUser {
       // The registry converts between the versions of a built-in kind, such as those of an autoscaler.
       const sent = findKindByName(object.apiVersion ?? '', object.kind ?? '') ?? resource;
       if (resource === undefined || sent === undefined || !pool.kinds.isServedAs(sent, object.apiVersion))
-        throw storyFault(story, `${place}: the search has ${titleOfObject(object)} only as ${resource?.apiVersion}`);
+        throw storyError(story, `${place}: the search has ${titleOfObject(object)} only as ${resource?.apiVersion}`);
       const slot = pool.slotOf(resource, namespaceOf(object, story), object.metadata?.name ?? '');
       const exists = draft.stored(slot) !== undefined;
       this.#write(draft, `${place}, ${slot.title}`, `${at} ${exists}`, () => {
@@ -312,7 +312,7 @@ export class StoryUser {
     const slot = this.#slotOf(step);
     if (step.do === 'wait' || step.do === 'load') return [];
     if (step.do === 'lose') {
-      if (slot.kind !== 'Node') throw storyFault(story, `${place}: only a Node can be lost, such as Node/node-1`);
+      if (slot.kind !== 'Node') throw storyError(story, `${place}: only a Node can be lost, such as Node/node-1`);
       surroundings.loseNode(draft, slot);
       return [];
     }
@@ -336,7 +336,7 @@ export class StoryUser {
         const subresource = step.do === 'patch' ? step.subresource : undefined;
         return this.#poolWrite(subresource === undefined ? write : ({ ...write, subresource } as Write));
       } catch (error) {
-        throw storyFault(story, `${place}: ${errorMessageOf(error)}`);
+        throw storyError(story, `${place}: ${errorMessageOf(error)}`);
       }
     });
     for (const key of evictingTaintsOf(draft.stored(slot)).filter((one) => !taintsBefore.includes(one)))
@@ -351,7 +351,7 @@ export class StoryUser {
     const { story, store } = this.#setup;
     const answer = store.write(draft, remembered(this.#writes, `${place} ${variant}`, build));
     // The refusal of a patch quotes the whole object before it names the field.
-    if (answer instanceof Error) throw storyFault(story, `${place}: ${answer.message.replace(/"\{.{200,}\}": /, '')}`);
+    if (answer instanceof Error) throw storyError(story, `${place}: ${answer.message.replace(/"\{.{200,}\}": /, '')}`);
   }
 
   /** The steps of cases that 0.7.0 has saved have no namespace; it follows from the manifests. */
@@ -362,10 +362,10 @@ export class StoryUser {
       const named = this.#manifests.find((one) => one.kind === kind && one.metadata?.name === name);
       const resource = pool.kinds.named(kind, named?.apiVersion);
       if (resource === undefined)
-        throw storyFault(story, `${step.target} is of no kind that the API has; check its spelling`);
+        throw storyError(story, `${step.target} is of no kind that the API has; check its spelling`);
       const mayChange = story.reconciler !== undefined && (kind === 'Namespace' || kind === 'ServiceAccount');
       if (Object.hasOwn(FIXED_KINDS, kind) && resource.custom === undefined && !mayChange)
-        throw storyFault(story, `${step.target} cannot change in the search; --target simulator takes that`);
+        throw storyError(story, `${step.target} cannot change in the search; --target simulator takes that`);
       const manifest = named ?? this.#manifests.find((one) => namespaceOf(one, story) !== undefined);
       const namespace = step.namespace ?? (manifest && namespaceOf(manifest, story));
       return pool.slotOf(resource, resource.namespaced ? namespace : undefined, name);

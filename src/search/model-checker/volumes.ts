@@ -4,7 +4,7 @@ import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
 import { broken, type CheckAnswer, excused, HOLDS, notApplicable } from '#src/sim/check.ts';
 import { listUserVersions, manifestsOfStory } from '#src/sim/story/steps.ts';
 import { guarantee, type Guarantee, type StoryView } from './guarantees.ts';
-import { type ActorStory, storyFault } from './story.ts';
+import { type ActorStory, storyError } from './story.ts';
 
 export const VOLUME_GUARANTEES: readonly Guarantee[] = [guarantee('binding', 'PersistentVolume', checkBinding)];
 
@@ -23,14 +23,14 @@ export const bindsClaims = (story: ActorStory): boolean =>
       !['"deleted"', '{}'].includes(step.until),
   );
 
-/** The scheduler would choose the volume. Bound at once, a claim could get one that its Pod cannot reach. Faults: SIM_STORY. */
+/** The scheduler would choose the volume. Bound at once, a claim could get one that its Pod cannot reach. @throws SIM_STORY. */
 export function refuseLateBinding(story: ActorStory): void {
   const manifests = manifestsOfStory(story);
   for (const { metadata, volumeBindingMode } of manifests as StorageClass[]) {
     const isOfClass = (one: PersistentVolume): boolean =>
       one.kind === 'PersistentVolume' && one.spec?.storageClassName === metadata.name;
     if (volumeBindingMode === 'WaitForFirstConsumer' && (manifests as PersistentVolume[]).some(isOfClass))
-      throw storyFault(
+      throw storyError(
         story,
         `the volumes of StorageClass/${metadata.name} wait for their first consumer, which the search lacks; --target simulator takes that`,
       );

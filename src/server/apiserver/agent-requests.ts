@@ -10,7 +10,7 @@ import {
 } from '#src/client/remote/link-requests.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 
 /** The bytes buffered for a slow agent before backpressure reaches the API server. */
 const BUFFERED_MAX = 256 * 1024;
@@ -45,7 +45,7 @@ function parseRequestHead(header: unknown): AgentApiRequestHead {
   const isHeaders = typeof headers === 'object' && Object.values(headers).every((value) => typeof value === 'string');
   if (typeof method === 'string' && typeof url === 'string' && url.startsWith('/') && isHeaders)
     return { method, url, headers };
-  throw new Fault('AGENT_REQUEST', 'a request of an agent lacks its method, path or headers', 'never');
+  throw new KontikiError('AGENT_REQUEST', 'a request of an agent lacks its method, path or headers', 'never');
 }
 
 async function bodyOf(
@@ -60,7 +60,7 @@ async function bodyOf(
     for (let part = await stream.read(); part !== undefined; part = await stream.read()) {
       bytes += part.length;
       if (bytes > bytesMax)
-        throw new Fault('HTTP_BODY_TOO_LARGE', `the body is larger than ${bytesMax} bytes`, 'never');
+        throw new KontikiError('HTTP_BODY_TOO_LARGE', `the body is larger than ${bytesMax} bytes`, 'never');
       parts.push(part);
     }
   } finally {

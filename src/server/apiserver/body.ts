@@ -6,7 +6,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
 import { REDACTED_SECRET_TEXT } from '#src/api/validation/causes.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { type ParsedJson, parseStrictJson } from '#src/base/strict-json.ts';
 import type { PatchType } from '#src/client/client.ts';
@@ -58,7 +58,7 @@ async function readBody(request: HttpRequest): Promise<Uint8Array> {
   try {
     return await request.body({ bytesMax: API_BODY_BYTES_MAX, timeoutMs: API_BODY_TIMEOUT_MS });
   } catch (error) {
-    throw isFault(error, 'HTTP_BODY_TOO_LARGE') ? tooLarge() : error;
+    throw isKontikiError(error, 'HTTP_BODY_TOO_LARGE') ? tooLarge() : error;
   }
 }
 
@@ -80,7 +80,7 @@ export function parseJsonBody(
   try {
     return parseStrictJson(bytes);
   } catch (error) {
-    if (isFault(error)) throw refuse(error.message);
+    if (isKontikiError(error)) throw refuse(error.message);
     throw error;
   }
 }
@@ -110,7 +110,7 @@ export function parseYamlBody(bytes: Uint8Array): ParsedJson {
       return parseStrictJson(bytes);
     } catch (error) {
       // A YAML flow mapping starts like a JSON object, so the YAML parser is tried next.
-      if (!isFault(error)) throw error;
+      if (!isKontikiError(error)) throw error;
     }
   }
   try {

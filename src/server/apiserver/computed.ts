@@ -5,7 +5,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { buildApiGroupEntry } from '#src/api/discovery.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { RequirePermission } from '#src/server/registry/writes/planners.ts';
 import type { AggregatedApiGroup } from './aggregated.ts';
 import type { ApiExchange } from './exchange.ts';

@@ -10,7 +10,7 @@ import type { Http, HttpHeaders, HttpOpenOptions, HttpUpgrade } from '#src/base/
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { authorizeAggregatedRequest, forwardedRequestBody } from './aggregated.ts';
 import type { ApiExchange } from './exchange.ts';
 import { joinBytePieces } from './list-response.ts';
@@ -58,7 +58,7 @@ export interface RemoteClusterRequest {
 }
 
 export interface RemoteClusterProxy {
-  /** Opens a stream for a request to another cluster. Faults: FEDERATION_UNKNOWN_CLUSTER, and those of the links. */
+  /** Opens a stream for a request to another cluster. @throws FEDERATION_UNKNOWN_CLUSTER, and those of the links. */
   open(cluster: string, request: RemoteClusterRequest, identity: Identity): Promise<ByteStream>;
 }
 
@@ -203,7 +203,7 @@ async function opened<T>(cluster: string, work: () => Promise<T>): Promise<T> {
     return await work();
   } catch (error) {
     if (error instanceof ApiError) throw error;
-    if (isFault(error, 'FEDERATION_UNKNOWN_CLUSTER'))
+    if (isKontikiError(error, 'FEDERATION_UNKNOWN_CLUSTER'))
       throw new ApiError(404, 'NotFound', errorMessageOf(error), { cause: error });
     throw new ApiError(503, 'ServiceUnavailable', `cluster ${cluster} is not reached: ${errorMessageOf(error)}`, {
       cause: error,
@@ -221,7 +221,7 @@ async function answerOfWrite(cluster: string, stream: ByteStream): Promise<FarAn
   try {
     return await answerOf(stream);
   } catch (error) {
-    if (isFault(error, 'FEDERATION_UNKNOWN_CLUSTER')) throw error;
+    if (isKontikiError(error, 'FEDERATION_UNKNOWN_CLUSTER')) throw error;
     const lost = `cluster ${cluster} did not answer (${errorMessageOf(error)})`;
     const message = `the outcome of the write is unknown: ${lost}; read the object before trying again`;
     throw new ApiError(504, 'Timeout', message, { cause: error });

@@ -2,7 +2,7 @@
  * A minimal HTTP/1.1 client over a byte stream into a Pod: one request and one response. After a 101 the caller gets
  * the connection; otherwise it is closed. It implements only what a proxy needs, with every size bounded. RFC 9112.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 
 export const POD_RESPONSE_HEAD_BYTES_MAX = 64 * 1024;
@@ -28,10 +28,10 @@ export interface PodHttpResponse {
   body: AsyncGenerator<Uint8Array>;
 }
 
-const bad = (why: string): Fault =>
-  new Fault('HTTP_UPSTREAM', `the server in the pod sent no valid HTTP: ${why}`, 'never');
+const bad = (why: string): KontikiError =>
+  new KontikiError('HTTP_UPSTREAM', `the server in the pod sent no valid HTTP: ${why}`, 'never');
 
-/** Sends one request over the stream and returns the response. @throws Fault HTTP_UPSTREAM, or those of the stream. */
+/** Sends one request over the stream and returns the response. @throws KontikiError HTTP_UPSTREAM, or those of the stream. */
 export async function sendHttpOverStream(stream: ByteStream, request: PodHttpRequest): Promise<PodHttpResponse> {
   const { body } = request;
   const isChunked = body !== undefined && findInHeaderList(lowered(request.headers), 'content-length') === undefined;
@@ -41,7 +41,7 @@ export async function sendHttpOverStream(stream: ByteStream, request: PodHttpReq
     ...headers.map(([name, value]) => `${name}: ${value}`),
   ];
   if (lines.some((line) => /[\r\n\0]/.test(line)))
-    throw new Fault('HTTP_UPSTREAM', 'a request with a line break in its head is not sent', 'never');
+    throw new KontikiError('HTTP_UPSTREAM', 'a request with a line break in its head is not sent', 'never');
   const head = new TextEncoder().encode(`${lines.join('\r\n')}\r\n\r\n`);
   // The write is not awaited, because a server may respond before it has read the whole body.
   void (async () => {

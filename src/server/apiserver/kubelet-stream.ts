@@ -1,7 +1,7 @@
 /** Opens a stream to a Pod's kubelet, and reports errors with Kubernetes' wording. */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 
@@ -24,7 +24,7 @@ export async function openKubeletStream(
   try {
     return await streams.openStream(node, what.method, what.header);
   } catch (error) {
-    if (isFault(error, 'WIRE_UNREACHABLE')) {
+    if (isKontikiError(error, 'WIRE_UNREACHABLE')) {
       const message = `the kubelet of node ${node}, which runs pod ${name}, cannot be reached: ${error.message}`;
       throw new ApiError(500, 'InternalError', message, { details: {}, cause: error });
     }
@@ -35,12 +35,12 @@ export async function openKubeletStream(
 /** Converts a kubelet's error to an API error. A Pod that the kubelet does not know is either new or being removed. */
 export function kubeletErrorToApiError(error: unknown, { metadata, spec, status }: Pod): unknown {
   const name = metadata.name ?? '';
-  if (isFault(error, 'KUBELET_NO_POD')) {
+  if (isKontikiError(error, 'KUBELET_NO_POD')) {
     if ((status?.containerStatuses ?? []).length === 0) {
       const container = spec?.containers[0]?.name ?? '';
       return badRequest(`container "${container}" in pod "${name}" is waiting to start: ContainerCreating`);
     }
     return new ApiError(404, 'NotFound', `pods "${name}" not found`, { details: { name, kind: 'pods' } });
   }
-  return isFault(error) ? badRequest(error.message) : error;
+  return isKontikiError(error) ? badRequest(error.message) : error;
 }

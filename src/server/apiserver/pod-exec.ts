@@ -10,7 +10,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpWebSocket } from '#src/base/ports/http.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import { requestedContainerName } from './pod-logs.ts';
 import { booleanQueryParam } from './query.ts';

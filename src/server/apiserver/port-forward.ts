@@ -9,7 +9,7 @@ import type { HttpWebSocket } from '#src/base/ports/http.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { openKubeletStream } from './kubelet-stream.ts';
 import { createStreamIdleTimer, sendOnChannel, waitForClientDrain } from './stream-socket.ts';
 
@@ -62,14 +62,14 @@ export class PortForwarder {
     this.#target = target;
   }
 
-  /** Accepts a new SPDY stream. @throws Fault to reject it. */
+  /** Accepts a new SPDY stream. @throws KontikiError to reject it. */
   add(stream: SpdyStream): void {
     const type = stream.headers.get('streamtype') ?? '';
     if (type !== 'error' && type !== 'data')
-      throw new Fault('FORWARD_STREAM', `invalid stream type ${JSON.stringify(type.slice(0, 100))}`, 'never');
+      throw new KontikiError('FORWARD_STREAM', `invalid stream type ${JSON.stringify(type.slice(0, 100))}`, 'never');
     const port = Number(stream.headers.get('port'));
     if (!Number.isInteger(port) || port < 1 || port > 65_535)
-      throw new Fault('FORWARD_STREAM', '"port" header is required', 'never');
+      throw new KontikiError('FORWARD_STREAM', '"port" header is required', 'never');
     // Old clients send no request id; their data stream directly follows its error stream.
     const id = stream.headers.get('requestid') ?? `stream ${type === 'error' ? stream.id : stream.id - 2}`;
     const other = this.#waiting.get(id);
@@ -78,14 +78,14 @@ export class PortForwarder {
       return;
     }
     if (other.headers.get('streamtype') === type)
-      throw new Fault('FORWARD_STREAM', `a second ${type} stream of request ${id.slice(0, 100)}`, 'never');
+      throw new KontikiError('FORWARD_STREAM', `a second ${type} stream of request ${id.slice(0, 100)}`, 'never');
     this.#waiting.delete(id);
     void forward(this.#target, port, type === 'data' ? { data: stream, error: other } : { data: other, error: stream });
   }
 
   #wait(id: string, stream: SpdyStream): void {
     if (this.#waiting.size >= PAIRS_WAITING_MAX)
-      throw new Fault('FORWARD_STREAM', `${PAIRS_WAITING_MAX} streams wait for their second`, 'later');
+      throw new KontikiError('FORWARD_STREAM', `${PAIRS_WAITING_MAX} streams wait for their second`, 'later');
     this.#waiting.set(id, stream);
     const timer = this.#target.clock.after(PAIR_WITHIN_MS, () => {
       if (this.#waiting.get(id) === stream) stream.reset('timed out waiting for the streams of the request');

@@ -3,7 +3,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
@@ -114,7 +114,7 @@ async function serviceTarget(
       const pod = (await own.get(podKind, place)).object() as Pod;
       return reach(streams, { pod, port: number, tls: scheme === 'https' });
     } catch (error) {
-      if (!(error instanceof ApiError && error.reason === 'NotFound') && !isFault(error)) throw error;
+      if (!(error instanceof ApiError && error.reason === 'NotFound') && !isKontikiError(error)) throw error;
       // The Pod was deleted after its EndpointSlice was written, so the next endpoint is tried.
     }
   }

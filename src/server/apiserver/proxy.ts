@@ -4,7 +4,7 @@
  * redirects and links to itself are rewritten to go through the proxy.
  */
 import type { ApiKind, ApiVerb } from '#src/api/kinds.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { isDashboardCookie, withoutDashboardCookies } from '#src/base/dashboard-cookies.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpHeaders, HttpRequest, HttpUpgrade, RawStream } from '#src/base/ports/http.ts';
@@ -160,7 +160,7 @@ async function sendToPod(stream: ByteStream, at: Asked): Promise<PodHttpResponse
     return await sendHttpOverStream(stream, body === undefined ? asked : { ...asked, body });
   } catch (error) {
     stream.cancel(errorMessageOf(error));
-    if (isFault(error)) throw proxyUnavailableError(`error trying to reach service: ${error.message}`);
+    if (isKontikiError(error)) throw proxyUnavailableError(`error trying to reach service: ${error.message}`);
     throw error;
   }
 }

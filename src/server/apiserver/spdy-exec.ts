@@ -2,7 +2,7 @@
  * exec and attach over SPDY/3.1. There is a stream each for error, stdin, stdout, stderr and resize, named by the header
  * `streamType`. They are relayed to and from the channels of the kubelet (pod-exec.ts).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
@@ -52,22 +52,22 @@ export class ExecStreams {
     return this.#resize.promise;
   }
 
-  /** Accepts a new SPDY stream. @throws Fault to reject it. */
+  /** Accepts a new SPDY stream. @throws KontikiError to reject it. */
   add(stream: SpdyStream): void {
     const type = (stream.headers.get('streamtype') ?? '') as StreamType;
     if (!this.#allowed.includes(type) || this.#streams.has(type))
-      throw new Fault('EXEC_STREAM', `invalid stream type ${JSON.stringify(type.slice(0, 100))}`, 'never');
+      throw new KontikiError('EXEC_STREAM', `invalid stream type ${JSON.stringify(type.slice(0, 100))}`, 'never');
     this.#streams.set(type, stream);
     if (this.#hasEnded) stream.end();
     if (type === 'resize') this.#resize.resolve(stream);
     if (this.#required.every((one) => this.#streams.has(one))) this.#complete.resolve();
   }
 
-  /** Waits until all streams are open. @throws Fault EXEC_STREAM if the client does not open them in time. */
+  /** Waits until all streams are open. @throws KontikiError EXEC_STREAM if the client does not open them in time. */
   async complete(clock: Clock, closed: Promise<string>): Promise<void> {
-    const late = new Fault('EXEC_STREAM', 'timed out waiting for client to create streams', 'never');
+    const late = new KontikiError('EXEC_STREAM', 'timed out waiting for client to create streams', 'never');
     const timer = clock.after(STREAMS_WITHIN_MS, () => this.#complete.reject(late));
-    void closed.then((reason) => this.#complete.reject(new Fault('EXEC_STREAM', reason, 'never')));
+    void closed.then((reason) => this.#complete.reject(new KontikiError('EXEC_STREAM', reason, 'never')));
     try {
       await this.#complete.promise;
     } finally {

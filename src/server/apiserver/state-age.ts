@@ -3,7 +3,7 @@
  * too long ago, the response says so in a header and in a warning, which kubectl prints. A watch cannot report this and
  * would look as if nothing were happening, so it is closed, and its client can try another node.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import type { RawWatch } from '#src/server/registry/reads/watch.ts';
@@ -35,20 +35,20 @@ export function markStaleResponse(exchange: ApiExchange, verbs: RegistryVerbs): 
 }
 
 /**
- * Wraps a watch so that `next` fails once this node has lost contact with the cluster. @throws Fault REPLICA_NOT_READY.
+ * Wraps a watch so that `next` fails once this node has lost contact with the cluster. @throws KontikiError REPLICA_NOT_READY.
  */
 export function closeWatchWhenStale(
   watch: RawWatch,
   { clock, verbs, exchange }: { clock: Clock; verbs: RegistryVerbs; exchange: ApiExchange },
 ): RawWatch {
-  let lost: Fault | undefined;
+  let lost: KontikiError | undefined;
   let timer: Timer | undefined;
   const checkAge = (ageMs: number | undefined): void => {
     if (ageMs !== undefined && ageMs <= STALE_WATCH_CLOSE_MS)
       timer = clock.after(STALE_WATCH_CLOSE_MS, () => checkAge(verbs.stateAgeMs()));
     else {
       const why = 'this node has lost contact with the cluster and hears of no changes; watch on another node';
-      lost = new Fault('REPLICA_NOT_READY', why, 'elsewhere');
+      lost = new KontikiError('REPLICA_NOT_READY', why, 'elsewhere');
       watch.cancel();
     }
   };

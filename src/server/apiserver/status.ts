@@ -1,6 +1,6 @@
 /** Builds Status responses. Every error that the server returns passes through this file. */
 import { ApiError, type StatusDetails } from '#src/api/api-error.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 
 export interface ApiStatusBody {
   apiVersion: 'v1';
@@ -55,12 +55,12 @@ export function pathNotFoundError(): ApiError {
 }
 
 /**
- * Converts any thrown value to an ApiError. An error that is not a Fault is a bug, and its message is not shown.
+ * Converts any thrown value to an ApiError. An error that is not a KontikiError is a bug, and its message is not shown.
  * `outage` returns the human-readable reason why there is no leader.
  */
 export function toApiError(error: unknown, outage?: () => string | undefined): ApiError {
   if (error instanceof ApiError) return error;
-  if (!isFault(error)) return internal(error);
+  if (!isKontikiError(error)) return internal(error);
   const details = { retryAfterSeconds: NOT_READY_RETRY_AFTER_SECONDS };
   switch (error.code) {
     case 'REPLICA_OUTCOME_UNKNOWN':

@@ -8,7 +8,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { FetchNodeUsage } from '#src/api/usage.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -134,7 +134,7 @@ export async function awaitFreshStoreView(core: RegistryCore, freshness: ReadFre
   try {
     return await core.reader.confirm(freshness, { deadlineMs });
   } catch (error) {
-    if (freshness.type === 'atLeast' && isFault(error, 'REPLICA_FUTURE_REVISION')) {
+    if (freshness.type === 'atLeast' && isKontikiError(error, 'REPLICA_FUTURE_REVISION')) {
       throw revisionTooLargeError(freshness.revision, core.reader.local().revision);
     }
     throw error;

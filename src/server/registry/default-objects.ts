@@ -14,7 +14,7 @@ import type { ClusterRole, RoleBinding, Subject } from '#src/api/objects/access.
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { StorageClass } from '#src/api/objects/storage.ts';
 import { CONFIG_MAPS, type ResourceRef, STORAGE_CLASSES } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { type Client, found, type WriteOptions } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_RESOURCE, readSettingsObject } from '#src/client/cluster-settings.ts';
 import { createMissingObjects } from './first-objects.ts';
@@ -92,7 +92,7 @@ const kindServed = (client: Client, { apiVersion = '', kind = '' }: KubeObject):
   findKindByName(apiVersion, kind) ?? client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kind);
 const keyOf = ({ kind, metadata }: KubeObject): string => `${kind}.${metadata?.name}`;
 
-/** Creates the missing default objects, and returns how many were created. Faults: those of `createMissingObjects`. */
+/** Creates the missing default objects, and returns how many were created. @throws those of `createMissingObjects`. */
 export async function applyDefaultManifests(
   client: Client,
   { manifests, isNewCluster }: { manifests: DefaultManifests; isNewCluster: boolean },
@@ -156,8 +156,8 @@ const isDefinitionIn = (groups: readonly string[], object: KubeObject): boolean 
 /**
  * Removes the built-in CRDs of a group, and removes them and their classes from the record of created objects.
  * `applyDefaultManifests` then creates the class again once a chart has installed its kind, and the CRDs once the group is no
- * longer omitted. Returns false while CRDs of the group are being deleted. Faults: MANIFEST_IN_USE if the group has
- * user objects, which would be deleted with their CRDs.
+ * longer omitted. Returns false while CRDs of the group are being deleted.
+ * @throws MANIFEST_IN_USE if the group has user objects, which would be deleted with their CRDs.
  */
 export async function removeBuiltInCrds(
   client: Client,
@@ -181,7 +181,7 @@ export async function removeBuiltInCrds(
     if (used === undefined) continue;
     const name = [used.namespace, used.name].filter(Boolean).join('/');
     const why = `the ${kind.kind} ${name} would be deleted with them`;
-    throw new Fault('MANIFEST_IN_USE', `the definitions of ${group} stay: ${why}`, 'later');
+    throw new KontikiError('MANIFEST_IN_USE', `the definitions of ${group} stay: ${why}`, 'later');
   }
   const record = await readRecord(client);
   if (record !== undefined && !ownKeys.isDisjointFrom(new Set(Object.keys(record.data ?? {})))) {

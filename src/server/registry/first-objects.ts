@@ -3,7 +3,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { type ApiKind, findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Client, WriteOptions } from '#src/client/client.ts';
 import { firstServiceIp, serviceIpAt } from './services/services.ts';
 
@@ -15,7 +15,8 @@ const BATCH_OBJECTS = 10;
 
 /**
  * Creates the missing objects in the given order, with namespaces before the objects in them. Existing objects are left
- * unchanged. Returns how many were created. Faults: MANIFEST_UNKNOWN_KIND; the ApiError of the first rejection.
+ * unchanged. Returns how many were created.
+ * @throws MANIFEST_UNKNOWN_KIND; the ApiError of the first rejection.
  */
 export async function createMissingObjects(
   client: Client,
@@ -41,7 +42,7 @@ function servedKind(client: Client, { apiVersion = '', kind: kindName = '', meta
     findKindByName(apiVersion, kindName) ??
     client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kindName);
   if (kind !== undefined) return kind;
-  throw new Fault(
+  throw new KontikiError(
     'MANIFEST_UNKNOWN_KIND',
     `the manifest ${kindName} ${JSON.stringify(metadata?.name)} has apiVersion ${JSON.stringify(apiVersion)}, which is not served; correct or remove it`,
     'never',

@@ -9,7 +9,7 @@ import { createLoop } from '#src/base/loop.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ResourceQuota } from '#src/api/objects/policy.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { formatQuotaUnits, quotaAppliesTo, quotaCountResourceName, quotaUsageOf } from './admission/quota-usage.ts';
@@ -226,7 +226,7 @@ async function countNamespace(
     }
     return total;
   } catch (error) {
-    if (isFault(error, 'STORE_COMPACTED')) return undefined;
+    if (isKontikiError(error, 'STORE_COMPACTED')) return undefined;
     throw error;
   }
 }

@@ -9,7 +9,7 @@
 import { type ApiKind } from '#src/api/kinds.ts';
 import { parseIpv4Range } from '#src/base/cidr.ts';
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { AuthorizationAttributes, AuthorizationWebhook } from './auth/authorization-queries.ts';
 import { POD_SECURITY_DEFAULTS } from './admission/pod-security-policy.ts';
 import { createApiAggregator, type ApiAggregator } from './extensions/aggregation.ts';
@@ -60,8 +60,8 @@ export interface Registry {
    */
   verbsFor(identity: Identity, annotations?: Record<string, string>, request?: PerRequestRegistryState): RegistryVerbs;
   /**
-   * Returns a quorum-confirmed revision that includes everything written before this call. Faults: those of
-   * `Reader.confirm`.
+   * Returns a quorum-confirmed revision that includes everything written before this call.
+   * @throws those of `Reader.confirm`.
    */
   newest(): Promise<number>;
   /** Checks the permission for a non-resource path; the verb is in lower case. @throws ApiError 403. */
@@ -85,11 +85,11 @@ export interface Registry {
   readonly judgeToken: TokenAuthenticator | undefined;
   readonly tokens: TokenKeys | undefined;
   /**
-   * Ends a user's login or session on all nodes. Returns false if it had already ended. Faults: those of
-   * `Proposer.propose`.
+   * Ends a user's login or session on all nodes. Returns false if it had already ended.
+   * @throws those of `Proposer.propose`.
    */
   spendToken(person: DashboardUser): Promise<boolean>;
-  /** Ends all sessions that this user has now, on all nodes. Faults: those of `Proposer.propose`. */
+  /** Ends all sessions that this user has now, on all nodes. @throws those of `Proposer.propose`. */
   spendTokensOf(user: string): Promise<void>;
   /** The authorization webhook, asked about requests that no local rule allows; undefined if none is configured. */
   readonly webhook: AuthorizationWebhook | undefined;

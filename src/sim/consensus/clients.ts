@@ -6,7 +6,7 @@
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import { isFault, type Fault } from '#src/base/fault.ts';
+import { isKontikiError, type KontikiError } from '#src/base/errors.ts';
 import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { Prng } from '../random.ts';
 import type { RaftGroupProcess } from './group-state.ts';
@@ -133,9 +133,9 @@ export class RaftGroupClient {
           open.delete(id);
           end({ type: 'ok', value });
         },
-        (error: Fault) => {
+        (error: KontikiError) => {
           open.delete(id);
-          if (!isFault(error)) group.report({ kind: 'answer', message: `${this.name} got ${String(error)}` });
+          if (!isKontikiError(error)) group.report({ kind: 'answer', message: `${this.name} got ${String(error)}` });
           end({ type: what === 'read' || refusals.includes(error.code) ? 'refused' : 'unknown' });
         },
       );

@@ -13,7 +13,7 @@ import { isDiskUnwritable, SimHostMachineFaults } from './machine-faults.ts';
 import { RaftGroupNetworkFaults } from './network-faults.ts';
 import { calmPeerNetworkQuality } from './network.ts';
 import { CorruptionFaults } from './corruption.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { FaultScheduler, type RecordedSimFault } from '../engine.ts';
 import { simSectorBytes } from '../inode.ts';
 

@@ -17,7 +17,7 @@ import {
 } from '#src/consensus/replica/replica.ts';
 import type { Raft, RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { isFault, errorMessageOf, type Fault } from '#src/base/fault.ts';
+import { isKontikiError, errorMessageOf, type KontikiError } from '#src/base/errors.ts';
 import { SNAPSHOT_INSTALLED_MESSAGE } from '#src/consensus/replica/state/snapshot-stream.ts';
 import { SNAPSHOT_SAVED_MESSAGE } from '#src/consensus/replica/state/snapshots.ts';
 import { TORN_WRITE_MESSAGE } from '#src/consensus/wal/recovery.ts';
@@ -339,9 +339,9 @@ export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState
     if (process.dead) return;
     const why = errorMessageOf(error);
     node.fatals.push(why);
-    const cause = (error as Fault).cause ?? error;
-    if (isFault(error, 'LAB_CORE')) this.report({ kind: 'rule', message: why });
-    else if (cause instanceof Error && !isFault(cause))
+    const cause = (error as KontikiError).cause ?? error;
+    if (isKontikiError(error, 'LAB_CORE')) this.report({ kind: 'rule', message: why });
+    else if (cause instanceof Error && !isKontikiError(cause))
       this.reportDespiteLoss({ kind: 'consensus', message: `${node.id}: ${cause.stack ?? cause.message}` });
     else if (mustRejoinRaftGroup(node.fatals) && node.id !== this.knobs.rotten && node.id !== this.knobs.liar)
       this.report({

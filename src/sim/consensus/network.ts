@@ -9,7 +9,7 @@
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { PING_INTERVAL_MS } from '#src/consensus/wire/heartbeat.ts';
 import { SEND_BUFFER_BYTES_MAX } from '#src/consensus/wire/peer-link.ts';
 import type { ByteFlow, FlowOpener } from '../bandwidth.ts';
@@ -254,7 +254,7 @@ export class SimPeerNetwork {
     let place = this.#places.get(id);
     if (place === undefined) {
       if (this.#places.size >= placesMax)
-        throw new Fault('SIM_PLACES', `more than ${placesMax} nodes in one run`, 'never');
+        throw new KontikiError('SIM_PLACES', `more than ${placesMax} nodes in one run`, 'never');
       place = { id, at: this.#places.size, peers: undefined };
       this.#places.set(id, place);
     }
@@ -434,7 +434,7 @@ class PlainPeers implements Peers {
   /** Functions that end the streams of this process when it dies. */
   readonly #open = new Set<() => void>();
   /** The pending requests: maps the function that fails each request to its target node. */
-  readonly #waiting = new Map<(fault: Fault) => void, NodeId>();
+  readonly #waiting = new Map<(fault: KontikiError) => void, NodeId>();
 
   constructor(network: SimPeerNetwork, place: NetworkNode, clock: SimNodeClock) {
     this.#network = network;
@@ -472,8 +472,10 @@ class PlainPeers implements Peers {
     if (network.happens(network.quality.overloadChance)) return Promise.reject(overloaded(to));
     if (to !== this.self && network.happens(network.quality.breakChance)) network.breakSoon(this.self, to);
     return new Promise((resolve, reject) => {
-      const fail = (fault: Fault): void => settle(() => reject(fault));
-      const timer = this.clock.after(timeoutMs, () => fail(new Fault('WIRE_TIMEOUT', `${to} did not answer`, 'later')));
+      const fail = (fault: KontikiError): void => settle(() => reject(fault));
+      const timer = this.clock.after(timeoutMs, () =>
+        fail(new KontikiError('WIRE_TIMEOUT', `${to} did not answer`, 'later')),
+      );
       const settle = (end: () => void): void => {
         timer.cancel();
         this.#waiting.delete(fail);
@@ -492,16 +494,16 @@ class PlainPeers implements Peers {
         };
         const handler = peers.#requests.get(method);
         if (handler === undefined)
-          return answered(() => reject(new Fault('WIRE_NO_METHOD', `${to} has no method '${method}'`, 'never')));
+          return answered(() => reject(new KontikiError('WIRE_NO_METHOD', `${to} has no method '${method}'`, 'never')));
         handler(this.self, payload).then(
           (value) => {
             answered(() => resolve(value), value);
             again(handler);
           },
           (error: unknown) => {
-            const fault = isFault(error)
+            const fault = isKontikiError(error)
               ? error
-              : new Fault('WIRE_HANDLER', `${method} failed: ${errorMessageOf(error)}`, 'never');
+              : new KontikiError('WIRE_HANDLER', `${method} failed: ${errorMessageOf(error)}`, 'never');
             answered(() => reject(fault));
           },
         );
@@ -544,7 +546,9 @@ class PlainPeers implements Peers {
     if (network.happens(network.quality.breakChance)) return Promise.reject(lost(to, 'the connection broke'));
     // A process that is still reading its disk has not registered any handler yet.
     if (network.quality.breakChance !== undefined && !far.#streams.has(method))
-      return Promise.reject(new Fault('WIRE_REFUSED', `${FIXED_TEXTS.unknownStreamMethod} '${method}'`, 'later'));
+      return Promise.reject(
+        new KontikiError('WIRE_REFUSED', `${FIXED_TEXTS.unknownStreamMethod} '${method}'`, 'later'),
+      );
     const carry = (
       from: NetworkNode,
       target: NetworkNode,
@@ -623,14 +627,14 @@ class PlainPeers implements Peers {
   }
 }
 
-function unreachable(to: NodeId): Fault {
-  return new Fault('WIRE_UNREACHABLE', `there is no link to ${to}`, 'later');
+function unreachable(to: NodeId): KontikiError {
+  return new KontikiError('WIRE_UNREACHABLE', `there is no link to ${to}`, 'later');
 }
 
-function lost(to: NodeId, reason: string): Fault {
-  return new Fault('WIRE_LOST', `the link to ${to} was lost (${reason}); the outcome is unknown`, 'later');
+function lost(to: NodeId, reason: string): KontikiError {
+  return new KontikiError('WIRE_LOST', `the link to ${to} was lost (${reason}); the outcome is unknown`, 'later');
 }
 
-function overloaded(to: NodeId): Fault {
-  return new Fault('WIRE_OVERLOADED', `too many requests or streams to ${to} are under way`, 'later');
+function overloaded(to: NodeId): KontikiError {
+  return new KontikiError('WIRE_OVERLOADED', `too many requests or streams to ${to} are under way`, 'later');
 }

@@ -1,5 +1,5 @@
 /** A byte stream between simulated processes. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 
 /** The limit for data that the other side has not yet read, as in ports/transport.ts. */
@@ -56,10 +56,10 @@ class PlainStream implements ByteStream {
   readonly #chunks: Uint8Array[] = [];
   #endedHere = false;
   #endedThere = false;
-  #dead: Fault | undefined;
+  #dead: KontikiError | undefined;
   #wake: (() => void) | undefined;
   #unread = 0;
-  #blocked: { resolve: () => void; reject: (fault: Fault) => void }[] = [];
+  #blocked: { resolve: () => void; reject: (fault: KontikiError) => void }[] = [];
   readonly #onClose: (() => void)[] = [];
 
   constructor(pass: Pass) {
@@ -113,7 +113,7 @@ class PlainStream implements ByteStream {
 
   die(code: string, reason: string): void {
     if (this.#dead !== undefined) return;
-    this.#dead = new Fault(code, `the stream is over: ${reason}`, 'later');
+    this.#dead = new KontikiError(code, `the stream is over: ${reason}`, 'later');
     for (const { reject } of this.#blocked.splice(0)) reject(this.#dead);
     this.#changed();
   }

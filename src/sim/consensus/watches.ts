@@ -5,7 +5,7 @@
 import type { StoreEvent, Transaction } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import { decodeTextValue, type RaftGroupClient } from './clients.ts';
 import type { RaftGroupProcess } from './group-state.ts';
@@ -141,8 +141,8 @@ export class RaftGroupWatchClient {
     const { group } = this.#client.world;
     const attempt = (this.#attempt += 1);
     this.#client.leave();
-    if (isFault(error, 'STORE_COMPACTED')) this.#relist();
-    else if (!isFault(error)) group.report({ kind: 'watch', message: `${this.name}: ${errorMessageOf(error)}` });
+    if (isKontikiError(error, 'STORE_COMPACTED')) this.#relist();
+    else if (!isKontikiError(error)) group.report({ kind: 'watch', message: `${this.name}: ${errorMessageOf(error)}` });
     group.world.after(resumeMs, () => attempt === this.#attempt && this.#resume());
   }
 

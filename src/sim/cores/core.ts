@@ -4,7 +4,7 @@
  * what a command means nor how a message is transported.
  * Read next: host.ts (runs a core), kontiki.ts (Kontiki's own Raft behind this interface).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { formatUserValue } from '#src/base/shape.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { areQuorumsOf, type Quorums } from './quorums.ts';
@@ -191,7 +191,7 @@ export class CheckedCore {
   }
 
   #refuse(what: string, cause?: unknown): never {
-    throw new Fault('LAB_CORE', `${this.#self}: the core ${what}`, 'never', cause);
+    throw new KontikiError('LAB_CORE', `${this.#self}: the core ${what}`, 'never', cause);
   }
 }
 

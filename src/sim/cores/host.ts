@@ -3,7 +3,7 @@
  * client requests. To clients, faults and checks it looks like a replica. A command is a store batch with a session and
  * a sequence number, so that a command that is proposed twice is applied once.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -82,7 +82,7 @@ interface PendingRequest<T> {
   /** True if the request may have reached a core, so that without a response its outcome is unknown. */
   isOut: boolean;
   done: (value: T) => void;
-  failed: (fault: Fault) => void;
+  failed: (fault: KontikiError) => void;
 }
 type Proposal = PendingRequest<TransactionResult[]> & { command: Uint8Array };
 type Reading = PendingRequest<StoreView> & { id: number; key: string | undefined; slot: number | undefined };
@@ -108,7 +108,9 @@ export class CoreHost {
     status: () => ({ alarms: [] }),
     // Membership and leadership changes are rejected: in such a run the members are fixed and leadership cannot be
     // transferred.
-    ...Object.fromEntries(CHANGES.map((name) => [name, () => Promise.reject(new Fault('LAB_CORE', name, 'never'))])),
+    ...Object.fromEntries(
+      CHANGES.map((name) => [name, () => Promise.reject(new KontikiError('LAB_CORE', name, 'never'))]),
+    ),
   };
   readonly #options: ConsensusCoreHostOptions;
   readonly #journal: CoreJournal;
@@ -236,7 +238,7 @@ export class CoreHost {
         const nowMs = Math.max(clock.monotonicMs(), this.#core.wakeMs);
         this.#core.tick(nowMs);
         if (this.#core.wakeMs <= nowMs)
-          throw new Fault(
+          throw new KontikiError(
             'LAB_CORE',
             `${this.#options.self}: the core has ${this.#core.wakeMs} as wakeMs after tick(${nowMs}); it must be later`,
             'never',
@@ -270,7 +272,7 @@ export class CoreHost {
     if (proposal === undefined || item === undefined) return;
     this.#proposals.delete(sequence);
     if (item.outcome.type === 'done') proposal.done(item.outcome.results);
-    else proposal.failed(new Fault('REPLICA_OUTCOME_UNKNOWN', 'the outcome was forgotten', 'never'));
+    else proposal.failed(new KontikiError('REPLICA_OUTCOME_UNKNOWN', 'the outcome was forgotten', 'never'));
   }
 
   // ── clients ─────────────────────────────────────────────────────────────────────────────────
@@ -346,13 +348,13 @@ export class CoreHost {
     if (this.#isStopped) return;
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#journal.sinceMs > HUNG_MS)
-      return this.#fail(new Fault('REPLICA_FAILED', `the disk has not answered for ${HUNG_MS} ms`, 'elsewhere'));
+      return this.#fail(new KontikiError('REPLICA_FAILED', `the disk has not answered for ${HUNG_MS} ms`, 'elsewhere'));
     for (const requests of [this.#proposals, this.#readings] as Map<number, PendingRequest<never>>[])
       for (const [id, { untilMs, isOut, failed }] of [...requests]) {
         if (untilMs > nowMs) continue;
         requests.delete(id);
         const code = isOut ? 'REPLICA_OUTCOME_UNKNOWN' : 'REPLICA_NO_LEADER';
-        failed(new Fault(code, 'no core has decided it in time', 'later'));
+        failed(new KontikiError(code, 'no core has decided it in time', 'later'));
       }
     if (this.#proposals.size + this.#readings.size > 0) this.#do(() => this.#askAgain());
     this.#options.clock.after(POLL_MS, () => this.#poll());

@@ -1,5 +1,5 @@
 /** The disk of a custom core (core.ts): its records, of which a power cut keeps what was synced. */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { chargeSimDisk } from '../disk.ts';
@@ -99,7 +99,7 @@ export class CoreJournal {
         this.#length += records.length;
         return;
       } catch (error) {
-        if (!isFault(error, 'DISK_FULL')) throw error;
+        if (!isKontikiError(error, 'DISK_FULL')) throw error;
         await new Promise<void>((resolve) => void this.#clock.after(FULL_MS, resolve));
       }
     }

@@ -5,7 +5,7 @@
  * Read next: users.ts (the workloads), run.ts (a run of a seed).
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { Federation } from '#src/federation/federation.ts';
@@ -134,7 +134,8 @@ export class SimSites extends SimRunner<Promise<boolean>> {
   /** The federation's shared state, as held by the witness. */
   get shared(): StoreView {
     const { member } = this.#witness ?? {};
-    if (member === undefined) throw new Fault('SIM_NOT_UP', 'the federation has no witness before form()', 'never');
+    if (member === undefined)
+      throw new KontikiError('SIM_NOT_UP', 'the federation has no witness before form()', 'never');
     return member.federation.reader.local();
   }
 
@@ -209,7 +210,7 @@ export class SimSites extends SimRunner<Promise<boolean>> {
     const sent = client.send('POST', `${FEDERATION_PATH}/${task}`, body);
     const answer = await this.settled(`${task} in ${site.name}`, sent, ANSWER_MS);
     if (answer.outcome === 'ok') return answer.body;
-    throw new Fault('SIM_UP', `${task} in ${site.name}: ${JSON.stringify(answer)}`, 'never');
+    throw new KontikiError('SIM_UP', `${task} in ${site.name}: ${JSON.stringify(answer)}`, 'never');
   }
 
   #startWitness(invitation: string): Promise<FederationWitness> {

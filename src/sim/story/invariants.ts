@@ -1,6 +1,6 @@
 /** A user's invariants, which have one form on every engine. */
 import type { KubeObject } from '#src/api/object.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { broken, type CheckAnswer, HOLDS, notApplicable } from '../check.ts';
 
@@ -13,7 +13,7 @@ export interface InvariantState<T = KubeObject> {
 /** Returns true, false, a text that says what is wrong, or `{ notApplicable: REASON }`. */
 export type StoryInvariant<T = KubeObject> = (state: InvariantState<T> & { readonly pods: readonly T[] }) => unknown;
 
-/** `exported` is the default export of the module at `path`. Faults: LAB_INVARIANT. */
+/** `exported` is the default export of the module at `path`. @throws LAB_INVARIANT. */
 export function invariantsOfModule<T = KubeObject>(path: string, exported: unknown): Record<string, StoryInvariant<T>> {
   const all = isRecord(exported) ? Object.values(exported) : [];
   if (all.length > 0 && all.every((one) => typeof one === 'function'))
@@ -21,7 +21,7 @@ export function invariantsOfModule<T = KubeObject>(path: string, exported: unkno
   throw mistake(`${path} must have 'export default { name: ({ objects, pods }) => true }'`);
 }
 
-/** Faults: LAB_INVARIANT, since a function that throws or forgets to return must count neither as a proof nor as a finding. */
+/** @throws LAB_INVARIANT, since a function that throws or forgets to return must count neither as a proof nor as a finding. */
 export function askInvariant<T extends { kind?: string | undefined }>(
   name: string,
   invariant: StoryInvariant<T>,
@@ -47,4 +47,4 @@ export function askInvariant<T extends { kind?: string | undefined }>(
   );
 }
 
-const mistake = (message: string): Fault => new Fault('LAB_INVARIANT', message, 'never');
+const mistake = (message: string): KontikiError => new KontikiError('LAB_INVARIANT', message, 'never');

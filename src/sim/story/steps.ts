@@ -1,7 +1,7 @@
 /** The steps of a story, and what each means on every engine. They are plain JSON, because findings save them. */
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 export interface StepTarget {
   /** `Kind/name`, or `Kind` for all that match `selector`. */
@@ -85,7 +85,7 @@ export function titleOfStep(step: StoryStep): string {
   return `apply ${titleOfObject(first)}${others.length > 0 ? ` and ${others.length} more` : ''}`;
 }
 
-/** `versions` are those that the user has asked for, oldest first, and then the stored one. Faults: LAB_STORY. */
+/** `versions` are those that the user has asked for, oldest first, and then the stored one. @throws LAB_STORY. */
 export function patchOfStep(
   step: StepOf<'patch' | 'scale' | 'image' | 'undo' | 'drain'>,
   versions: readonly (KubeObject | undefined)[],
@@ -95,11 +95,12 @@ export function patchOfStep(
   if (step.do === 'drain') return { type: 'merge', body: { spec: { unschedulable: true } } };
   const templates = versions.map((object) => (object as Deployment | undefined)?.spec?.template);
   const present = templates.at(-1);
-  if (present === undefined) throw new Fault('LAB_STORY', 'it has no template of Pods; use patch', 'never');
+  if (present === undefined) throw new KontikiError('LAB_STORY', 'it has no template of Pods; use patch', 'never');
   const replace = (path: string, value: unknown) => ({ type: 'json' as const, body: [{ op: 'replace', path, value }] });
   if (step.do === 'image') return replace('/spec/template/spec/containers/0/image', step.to);
   const earlier = templates.findLast((one) => one !== undefined && !deepEqual(one, present));
-  if (earlier === undefined) throw new Fault('LAB_STORY', 'there is no earlier template; change it first', 'never');
+  if (earlier === undefined)
+    throw new KontikiError('LAB_STORY', 'there is no earlier template; change it first', 'never');
   return replace('/spec/template', earlier);
 }
 

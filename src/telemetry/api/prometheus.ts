@@ -5,7 +5,7 @@
  * Read next: params.ts, all-nodes-source.ts, status.ts.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import {
   formatPromqlQuery,
   evaluatePromql,

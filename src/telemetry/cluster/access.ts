@@ -32,7 +32,8 @@ interface Filled {
 
 /**
  * Resolves the credentials of all targets. A target with a missing value is dropped, and the reason names the Secret or
- * ConfigMap key. Faults: those of `read`.
+ * ConfigMap key.
+ * @throws those of `read`.
  */
 export async function resolveTargetCredentials(
   { targets, discoveries, dropped }: DiscoveredScrapeTargets,
@@ -89,7 +90,7 @@ export async function resolveScrapeAccess(
 /** Thrown when a Secret or ConfigMap lacks a referenced value. */
 export class MissingSecretValueError extends Error {}
 
-/** Creates a resolver that reads each Secret or ConfigMap only once. Faults: those of `read`; `MissingSecretValueError`. */
+/** Creates a resolver that reads each Secret or ConfigMap only once. @throws those of `read`; `MissingSecretValueError`. */
 export function createSecretValueResolver(
   read: ReadSecretOrConfigMap,
   addressOf: ServiceAddressLookup,

@@ -3,7 +3,7 @@
  * Source: prometheus-operator 0.93, api reference (Receiver).
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { AlertDestination } from '#src/telemetry/notify/destinations.ts';
 import { type KeySelector, parseScrapeAccessRefs, type ScrapeAuthFields } from './access-fields.ts';
 import {
@@ -75,7 +75,7 @@ interface Place {
 const KNOWN = ['webhookConfigs', 'slackConfigs', 'pagerdutyConfigs', 'emailConfigs'] as const;
 const PAGERDUTY = 'https://events.pagerduty.com/v2/enqueue';
 
-/** Converts a receiver into its destinations. Faults: those of reading a Secret or ConfigMap. */
+/** Converts a receiver into its destinations. @throws those of reading a Secret or ConfigMap. */
 export async function readAlertReceiver(given: AlertReceiverSpec, place: Place): Promise<AlertDestination[]> {
   const found: AlertDestination[] = [];
   const each = async <T>(

@@ -5,7 +5,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { EventSubject } from '#src/client/event-recorder.ts';
@@ -60,7 +60,8 @@ export interface AlertRoutingsResult {
 }
 
 /**
- * Converts AlertmanagerConfigs into alert routings, and collects their configuration errors. Faults: those of `read`.
+ * Converts AlertmanagerConfigs into alert routings, and collects their configuration errors.
+ * @throws those of `read`.
  */
 export async function readAlertRoutings(
   configs: readonly AlertmanagerConfig[],

@@ -10,7 +10,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { TelemetryRequester } from '../between-nodes.ts';
 import type { TelemetryClusterFeed } from '../telemetry.ts';
 import { validateMetricsSettings } from '../settings-object.ts';
@@ -119,7 +119,8 @@ export function followClusterForTelemetry(options: {
 }
 
 /**
- * Handles a request from the named agent. Faults: TELEMETRY_QUESTION; ApiError if an object is temporarily unreadable.
+ * Handles a request from the named agent.
+ * @throws TELEMETRY_QUESTION; ApiError if an object is temporarily unreadable.
  */
 type AnswerAgent = (agent: string, question: string) => Promise<unknown>;
 
@@ -151,7 +152,7 @@ function createAgentAnswers(options: {
   return async (agent, question) => {
     if (question === 'metrics.view') return await view(agent);
     if (question === 'logs.settings') return await readLogSettingsWithSecrets(client, parse);
-    throw new Fault('TELEMETRY_QUESTION', `servers do not answer agents the question '${question}'`, 'never');
+    throw new KontikiError('TELEMETRY_QUESTION', `servers do not answer agents the question '${question}'`, 'never');
   };
 }
 

@@ -4,7 +4,7 @@
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { SCRAPE_LIMITS, type Relabeling, type ScrapeLimits } from '#src/telemetry/scrape/target.ts';
 import { parsePrometheusDuration } from '../durations.ts';

@@ -4,7 +4,7 @@
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
 import type { Relabeling } from '#src/telemetry/scrape/target.ts';
 import { parseScrapeAccessRefs, type ScrapeAuthFields } from './access-fields.ts';

@@ -46,10 +46,11 @@ export interface TelemetryClusterReader {
   stop(): void;
   /**
    * Returns a node's view. With `beyond`, it includes the targets that are not Pods, which one node scrapes for the
-   * whole cluster. Faults: ApiError if an object is temporarily unreadable.
+   * whole cluster.
+   * @throws ApiError if an object is temporarily unreadable.
    */
   viewOf(node: string, options?: { beyond: boolean; isAgent?: boolean }): Promise<NodeTelemetryView>;
-  /** Reads the routes and receivers of AlertmanagerConfigs. Faults: ApiError if an object cannot be read now. */
+  /** Reads the routes and receivers of AlertmanagerConfigs. @throws ApiError if an object cannot be read now. */
   routings(): Promise<AlertRoutingsResult>;
 }
 

@@ -4,7 +4,7 @@
  * Source: prometheus-operator 0.93, api reference (ScrapeConfigSpec).
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ScrapeTargetGroup } from '#src/telemetry/scrape/target-groups.ts';
 import type { Relabeling } from '#src/telemetry/scrape/target.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';

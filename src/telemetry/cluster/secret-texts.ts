@@ -8,8 +8,8 @@ import type { Client } from '#src/client/client.ts';
 export class UndecryptableObjectError extends Error {}
 
 /**
- * Returns the values of one object by key, or undefined if the object does not exist. Faults: ApiError if it is
- * temporarily unreadable; `UndecryptableObjectError`.
+ * Returns the values of one object by key, or undefined if the object does not exist.
+ * @throws ApiError if it is temporarily unreadable; `UndecryptableObjectError`.
  */
 export type ReadSecretOrConfigMap = (place: {
   kind: 'Secret' | 'ConfigMap';

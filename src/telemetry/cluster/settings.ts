@@ -25,8 +25,8 @@ export interface TelemetrySettingsReaderOptions {
 
 /**
  * Returns a function that reads the current settings. While they are invalid, it returns the last valid settings, or
- * undefined if there never were any. Without this fallback, samples queued for a remote store would be dropped. Faults:
- * ApiError if an object is temporarily unreadable.
+ * undefined if there never were any. Without this fallback, samples queued for a remote store would be dropped.
+ * @throws ApiError if an object is temporarily unreadable.
  */
 export function createTelemetrySettingsReader(
   options: TelemetrySettingsReaderOptions,

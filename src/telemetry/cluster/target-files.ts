@@ -15,8 +15,8 @@ import type { ReadSecretOrConfigMap } from './secret-texts.ts';
 const PATH = /^\/etc\/prometheus\/(configmaps|secrets)\/([^/]+)\/([^/]+)$/;
 
 /**
- * Reads the ConfigMaps and Secrets for all files in advance, so that target discovery can run synchronously. Faults:
- * those of `read`.
+ * Reads the ConfigMaps and Secrets for all files in advance, so that target discovery can run synchronously.
+ * @throws those of `read`.
  */
 export async function readScrapeTargetFiles(
   configs: readonly ScrapeConfig[],

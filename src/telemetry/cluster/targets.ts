@@ -6,7 +6,7 @@
  * Read next: monitor-candidates.ts, scrape-configs.ts, probes.ts.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { parseScrapeAccessRefs } from './access-fields.ts';
 import { annotatedPodScrapeTargets } from './annotated.ts';
 import {

@@ -8,7 +8,7 @@ import type { Client } from '#src/client/client.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { AlertRouting } from '#src/telemetry/notify/routing.ts';
 import type { ReportConfigError } from './config-events.ts';
 import {

@@ -19,7 +19,7 @@ import { searchLogHistory } from './store/search.ts';
  */
 const FOLLOWED_MAX = 5000;
 
-/** Handles a log search. Faults: LOGS_PATTERN, SQLite errors. */
+/** Handles a log search. @throws LOGS_PATTERN, SQLite errors. */
 export async function handleLogSearch(history: LogHistory, question: LogSearchRequest): Promise<LogResponse> {
   const cursor: LogCursor = {};
   for (const { id, next } of history.sources.values()) cursor[id] = next;
@@ -29,7 +29,7 @@ export async function handleLogSearch(history: LogHistory, question: LogSearchRe
   return { ...answerOf(lines, found.runs), isCut: found.isCut, cursor };
 }
 
-/** Returns the lines after a cursor. Faults: those of `handleLogSearch`. */
+/** Returns the lines after a cursor. @throws those of `handleLogSearch`. */
 export function handleLogFollow(history: LogHistory, nodeName: string, question: LogFollowRequest): LogResponse {
   const before = question.cursors[nodeName];
   const isSought = createContainerRunFilter(question);

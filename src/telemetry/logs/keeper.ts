@@ -3,7 +3,7 @@
  * damaged history is started afresh.
  */
 import { statfsSync } from 'node:fs';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -27,7 +27,7 @@ interface KeeperOptions {
   directory: string;
   clock: Clock;
   log: Log;
-  /** Opens the history and the reader that fills it. Faults: SQLite errors. */
+  /** Opens the history and the reader that fills it. @throws SQLite errors. */
   open: () => { history: LogHistory; containers: ContainerLogReader };
   /** Called each time the history has been opened or reopened. */
   opened: (history: LogHistory) => void;
@@ -67,11 +67,11 @@ export class LogCollector {
     this.#loop.start(0);
   }
 
-  /** The open log history. Faults: LOGS_CLOSED while it cannot be opened. */
+  /** The open log history. @throws LOGS_CLOSED while it cannot be opened. */
   get history(): LogHistory {
     if (this.#open !== undefined) return this.#open.history;
     const why = 'the history of logs cannot be opened at the moment; the log of the node says why';
-    throw new Fault('LOGS_CLOSED', why, 'later');
+    throw new KontikiError('LOGS_CLOSED', why, 'later');
   }
 
   get gaps(): readonly ContainerLogGap[] {

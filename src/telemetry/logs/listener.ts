@@ -2,7 +2,7 @@
  * Keeps a port open as the settings require. There is only one server at a time, however quickly the settings change,
  * and a port that another program occupies is retried.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -23,7 +23,7 @@ export function createTelemetryListener<T extends { port: number }>(options: {
   log: Log;
   /** What the listener receives, such as 'spans', for use in log messages. */
   what: string;
-  /** Opens the port. Faults: the errors of listening on it. */
+  /** Opens the port. @throws the errors of listening on it. */
   listen: (wanted: T) => Promise<{ close: () => void }>;
 }): TelemetryListener<T> {
   const { clock, log, what, listen } = options;

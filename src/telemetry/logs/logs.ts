@@ -7,7 +7,7 @@
  * Read next: files/containers.ts (reading), store/history.ts (storing).
  */
 import { join } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { LogFollowRequest, LogSearchRequest } from '#src/telemetry/log-requests.ts';
 import type { OtlpLogRecord } from '#src/telemetry/otlp/records.ts';
@@ -103,7 +103,7 @@ export function createLogSubsystem(
     pod: TelemetryPodInfo,
   ): void {
     if (set === undefined)
-      throw new Fault('LOGS_CLOSED', 'it is not known yet which lines are left out; try again later', 'later');
+      throw new KontikiError('LOGS_CLOSED', 'it is not known yet which lines are left out; try again later', 'later');
     const patterns = `${leaveOut()}\n${pod.leaveOut ?? ''}`;
     storeReceivedLogs(keeper.history, events, { protocol, pod, leaveOut: patterns, nowMs: nowMs() });
   }

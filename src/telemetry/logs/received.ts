@@ -24,7 +24,7 @@ export interface ReceivedLogContext {
   nowMs: number;
 }
 
-/** Stores the events. Faults: SQLite errors, after which the sender retries. */
+/** Stores the events. @throws SQLite errors, after which the sender retries. */
 export function storeReceivedLogs(
   history: LogHistory,
   events: readonly ReceivedLogEvent[],

@@ -6,7 +6,7 @@
 import { Backoff } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { TelemetryReceiverState } from '#src/telemetry/receiver-state.ts';
 import { alertKey, type Alert } from '../rules/alerts.ts';
 import type { SeriesLabels } from '../series/series.ts';

@@ -3,7 +3,7 @@
  * .Annotations.summary }}{{ end }}`.
  * Source: Alertmanager 0.34, template/template.go.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Alert } from '../rules/alerts.ts';
 import { ALERT_TEMPLATE_FUNCTIONS } from '../rules/template/functions.ts';
 import type { TemplateFunctions } from '#src/base/go-template/go.ts';

@@ -11,7 +11,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type {
   ChangesBetweenRequest,
@@ -164,7 +164,7 @@ export function openObjectHistory(
   /** Returns the revision of the last recorded change at or before this time. */
   function revisionAt(atMs: number): number {
     if (reach === null || atMs < reach.sinceMs)
-      throw new Fault('OBJECTS_FORGOTTEN', 'the objects of that time are not kept here', 'elsewhere');
+      throw new KontikiError('OBJECTS_FORGOTTEN', 'the objects of that time are not kept here', 'elsewhere');
     return numberOf('SELECT revision FROM changes WHERE at_ms <= ? ORDER BY at_ms DESC, revision DESC LIMIT 1', atMs);
   }
 
@@ -178,7 +178,7 @@ export function openObjectHistory(
       reach = { ...at };
     },
     add({ changes, through }) {
-      if (reach === null) throw new Fault('OBJECTS_FORGOTTEN', 'nothing was begun', 'later');
+      if (reach === null) throw new KontikiError('OBJECTS_FORGOTTEN', 'nothing was begun', 'later');
       if (changes.length > 0)
         together(() => {
           for (const { revision, atMs, key, was } of changes) {

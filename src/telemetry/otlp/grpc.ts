@@ -10,7 +10,7 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { gunzipSync } from 'node:zlib';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { DecodeBudgetError } from '#src/telemetry/decode-budget.ts';
 import { encodeOtlpPartialSuccess } from './partial-success.ts';
 import { OTLP_BODY_BYTES_MAX, type OtlpServer, type OtlpServerOptions, type OtlpSignalHandler } from './server.ts';
@@ -40,7 +40,7 @@ class Refusal extends Error {
   }
 }
 
-/** Starts listening on the port. Faults: the errors of `listen`. */
+/** Starts listening on the port. @throws the errors of `listen`. */
 export function createOtlpGrpcServer(options: OtlpServerOptions): Promise<OtlpServer> {
   const sessions = new Set<ServerHttp2Session>();
   const server = createServer({ settings: { maxConcurrentStreams: 100 } });

@@ -4,7 +4,7 @@
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { DecodeBudgetError } from '#src/telemetry/decode-budget.ts';
 import type { TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
 import { encodeOtlpPartialSuccess, encodeOtlpPartialSuccessJson } from './partial-success.ts';
@@ -32,7 +32,7 @@ export interface OtlpServerOptions {
   signals: Readonly<Record<string, OtlpSignalHandler>>;
 }
 
-/** Starts listening on the port. Faults: the errors of `listen`. */
+/** Starts listening on the port. @throws the errors of `listen`. */
 export function createOtlpServer(options: OtlpServerOptions): Promise<OtlpServer> {
   const server = createServer((request, response) => void answer(request, response, options));
   server.maxConnections = CONNECTIONS_MAX;

@@ -3,7 +3,7 @@
  * directly, and each series gets the labels that kube-prometheus' dashboards and alerts expect.
  * Read next: series-set.ts; base/metrics.ts and kubelet/metric-values.ts, which provide the values.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { MetricSampleSnapshot } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';

@@ -4,7 +4,7 @@
  * Read next: collecting.ts (the part that agents share), ../api/prometheus.ts, ../rules/evaluator.ts.
  */
 import { createHash } from 'node:crypto';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { PrometheusRuleErrors, TelemetryClusterView } from '#src/telemetry/cluster/watch.ts';

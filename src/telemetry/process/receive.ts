@@ -4,7 +4,7 @@
  * prometheus.io/docs/specs/prw/remote_write_spec.
  */
 import snappy from 'snappyjs';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { RejectedDataPoints } from '../otlp/partial-success.ts';
 import {
   decodeRemoteWriteRequest,

@@ -1,6 +1,6 @@
 /** Reads a WriteRequest of remote write 1.0. Source: Prometheus 3, prompb/remote.proto and types.proto. */
 import { isUtf8 } from 'node:buffer';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { protobufFields, ProtobufReader } from '#src/base/protobuf.ts';
 import { DECODED_BYTES, DecodeBudget } from '#src/telemetry/decode-budget.ts';
 import { STALE_MARKER, STALE_NAN_BITS } from '../series/series.ts';
@@ -43,7 +43,7 @@ export function decodeRemoteWriteRequest(bytes: Uint8Array): RemoteWriteRequest 
       else reader.skip();
     }
   } catch (error) {
-    if (isFault(error, 'PROTOBUF'))
+    if (isKontikiError(error, 'PROTOBUF'))
       throw new RemoteWriteRequestProblem(`the request is no proper protobuf: ${error.message}`);
     throw error;
   }

@@ -10,7 +10,7 @@ import snappy from 'snappyjs';
 import { randomInt } from 'node:crypto';
 import { Backoff } from '#src/base/backoff.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';

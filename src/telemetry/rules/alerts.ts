@@ -3,7 +3,7 @@
  * and is resolved when the result no longer contains it. Pure.
  * Source: Prometheus 3, rules/alerting.go.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isPeriodicWorkDue, isInFuture } from '#src/base/stored-time.ts';
 import type { MetricSample, SeriesLabels } from '../series/series.ts';
 import type { AlertTemplateData } from './alert-texts.ts';

@@ -3,7 +3,7 @@
  * results of recording rules and the state of alerts are stored as series on that node.
  * Read next: alerts.ts.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ClusterSeriesSource, PrefetchingSeriesSource } from '../api/all-nodes-source.ts';

@@ -3,7 +3,7 @@
  * invalid rule excludes its whole object. The error message names the rule.
  * Source: Prometheus 3, model/rulefmt; prometheus-operator 0.93.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { parsePrometheusDuration } from '#src/telemetry/durations.ts';
 import type { PrometheusRuleGroupSpec, PrometheusRuleSpec } from '#src/telemetry/settings-object.ts';
 import type { SeriesLabels } from '../series/series.ts';

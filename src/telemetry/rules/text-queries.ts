@@ -1,7 +1,7 @@
 /** Converts query results into the elements that rules and alert templates work with. */
 import type { GoTemplateQuerySample } from '#src/base/go-template/go.ts';
 import { GoTemplateError } from '#src/base/go-template/values.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { PromqlResult } from '../promql/promql.ts';
 import { parseSampleValue } from '../scrape/exposition.ts';
 import type { PrometheusRuleSample } from './alerts.ts';

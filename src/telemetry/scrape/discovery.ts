@@ -3,7 +3,7 @@
  * source does not respond, its last targets are kept.
  * Source: Prometheus 3, documentation of http_sd_config and dns_sd_config.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

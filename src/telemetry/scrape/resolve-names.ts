@@ -29,7 +29,7 @@ export type TargetDiscoveryConfig = {
 type Asked = Pick<Extract<TargetDiscoveryConfig, { type: 'dns' }>, 'names' | 'record' | 'port'>;
 type Labels = Record<string, string>;
 
-/** Returns the labels of each target. Faults: those of Node's resolver. */
+/** Returns the labels of each target. @throws those of Node's resolver. */
 export async function discoverDnsTargets(
   { names, record, port }: Asked,
   { resolverFor }: Pick<ClusterNameResolver, 'resolverFor'>,

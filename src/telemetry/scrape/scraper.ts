@@ -5,7 +5,7 @@
  */
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { compileRelabelings } from '#src/telemetry/relabel.ts';
 import { STALE_MARKER, type MetricSample, type SeriesStore } from '../series/series.ts';
 import { type MetricMetadata, parseExposition } from './exposition.ts';

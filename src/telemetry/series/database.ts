@@ -7,7 +7,7 @@
 import { existsSync, renameSync, rmSync, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { encodeSeriesBlock, type SeriesSampleRange } from './block.ts';
 import { encodeSeriesBlockSummary } from './outline.ts';
 

@@ -2,7 +2,7 @@
  * Persists samples to disk: the journal, the closing of windows, and the handling of a full disk or a damaged file.
  * Read next: retention.ts (downsampling and deletion).
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 import { CLOCK_TRUSTED_AFTER_MS, type ClockReading } from '#src/base/stored-time.ts';

@@ -5,7 +5,7 @@
  * Read next: ../otlp/server.ts (the port), spans.ts (the protocol), store.ts.
  */
 import { join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { createTelemetryListener } from '#src/telemetry/logs/listener.ts';
 import { createPodByIpLookup } from '#src/telemetry/logs/pod-at.ts';

@@ -1,5 +1,5 @@
 /** Derives the lease of each Pod of this node from the writers of its volumes, and freezes, thaws or kills it (pod-lease.ts). */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { PodFencePort, PodLeases } from '#src/base/ports/pod-fence.ts';

@@ -14,7 +14,7 @@
  * Imports: base, and the times of ../replication. Never: processes, files.
  * Read next: pod-fence.ts (renews the leases), lease-enforcer.ts (acts on them), src/drivers/pod-fence (on Linux).
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { VOLUME_WRITER_LEASE_MARGIN_MS, VOLUME_WRITER_LEASE_MS } from '#src/volumes/replication/messages.ts';
 
 /** It outlasts the 4.5 s after which a writer goes on without a dead copy, so that another machine's crash freezes nothing. */

@@ -1,6 +1,6 @@
 /** Runs the system's programs for the volume process. Each has a timeout, because it may wait for a volume that hangs. */
 import { execFile } from 'node:child_process';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 /** The timeout of a command, enough to create, check or grow a file system. */
 export const VOLUME_COMMAND_MS = 60_000;
@@ -13,8 +13,8 @@ export const VOLUME_COMMAND_ENV = { PATH: '/usr/sbin:/sbin:/usr/bin:/bin', LC_AL
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 
 /**
- * Runs a program and returns its output. Faults: VOLUME_COMMAND
- * with the program's error output.
+ * Runs a program and returns its output.
+ * @throws VOLUME_COMMAND with the program's error output.
  */
 export async function runVolumeCommand(program: string, args: string[], withinMs = VOLUME_COMMAND_MS): Promise<string> {
   return await new Promise((resolve, reject) => {
@@ -26,7 +26,7 @@ export async function runVolumeCommand(program: string, args: string[], withinMs
     } as const;
     let isOver = false;
     const fail = (said: string): void =>
-      reject(new Fault('VOLUME_COMMAND', `${program} ${args.join(' ')} failed: ${said}`, 'later'));
+      reject(new KontikiError('VOLUME_COMMAND', `${program} ${args.join(' ')} failed: ${said}`, 'later'));
     // A process in uninterruptible sleep does not exit when it is killed.
     const late = setTimeout(() => {
       isOver = true;

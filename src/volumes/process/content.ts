@@ -7,7 +7,7 @@ import type { DivertedDisksRequest } from '#src/base/crash-states.ts';
 import type { DeviceFaultRequest } from '#src/base/pod-faults.ts';
 import type { SnapshotReadOptions, VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { freeBuffer } from '#src/base/free-buffer.ts';
 import {
   cloneSourceSnapshotName,
@@ -32,7 +32,7 @@ import { BLOCKS_PER_REGION } from './checksums/checksum-page.ts';
 import { LOST_BLOCKS_TRAVEL } from './snapshots/snapshot-healing.ts';
 import type { VolumesProcess } from './process.ts';
 import type { ServedVolume } from './devices/served-volume.ts';
-import { findSnapshotIn, lostVolumeSnapshotFault, takeSnapshotsHere } from './snapshots/take-snapshots.ts';
+import { findSnapshotIn, lostVolumeSnapshotError, takeSnapshotsHere } from './snapshots/take-snapshots.ts';
 
 /** A request about a volume's content, with exactly one operation set. The result of `make` is a VolumeSnapshot. */
 export interface VolumeContentRequest {
@@ -88,7 +88,7 @@ export const createVolumeContentHandler = (process: VolumesProcess, agent: strin
     if (asked.fault !== undefined && agent === undefined) return await process.faults.answer(asked.fault);
     if (asked.divertedDisks !== undefined && agent === undefined)
       return await process.diverted.answer(asked.divertedDisks);
-    throw new Fault('VOLUME_QUESTION', `unknown request: ${Object.keys(asked).join(', ')}`, 'elsewhere');
+    throw new KontikiError('VOLUME_QUESTION', `unknown request: ${Object.keys(asked).join(', ')}`, 'elsewhere');
   };
 
 /**
@@ -103,7 +103,7 @@ async function refuseAgent(process: VolumesProcess, agent: string, asked: Volume
   const from = (making ?? reading)?.volume;
   const source = from === undefined || into === undefined ? undefined : (await process.records.newest(into)).source;
   if (from === undefined || source?.volume !== from || !(await process.records.agentsMay('sources')))
-    throw new Fault('VOLUME_RIGHTS', 'an agent may not ask for the content of this volume', 'never');
+    throw new KontikiError('VOLUME_RIGHTS', 'an agent may not ask for the content of this volume', 'never');
 }
 
 async function* forward(
@@ -112,7 +112,7 @@ async function* forward(
   asked: VolumeContentRequest,
 ): AsyncGenerator<VolumeExtent, unknown, void> {
   if (asked.isPassedOn === true)
-    throw new Fault('VOLUME_CUT', `${process.node} was asked in place of ${node}`, 'later');
+    throw new KontikiError('VOLUME_CUT', `${process.node} was asked in place of ${node}`, 'later');
   return yield* process.askContent(node, { ...asked, isPassedOn: true });
 }
 
@@ -148,7 +148,7 @@ async function* makeTogether(
   const records = await Promise.all(ids.map((id) => process.records.newest(id)));
   const [writer = process.node, other] = new Set(records.flatMap((record) => record.writer ?? []));
   if (other !== undefined)
-    throw new Fault('VOLUME_CUT', `${ids.join(', ')} are written by both ${writer} and ${other}`, 'later');
+    throw new KontikiError('VOLUME_CUT', `${ids.join(', ')} are written by both ${writer} and ${other}`, 'later');
   if (writer !== process.node) return yield* forward(process, writer, asked);
   const lendRest = async (lent: ServedVolume[]): Promise<VolumeSnapshotRecord[]> =>
     lent.length === ids.length
@@ -178,15 +178,19 @@ async function* read(
   const wanted = findSnapshotIn(record, name);
   const older = since === undefined ? undefined : findSnapshotIn(record, since);
   if (wanted?.nodes === undefined)
-    throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${name}`, 'never');
+    throw new KontikiError('VOLUME_CUT', `the volume ${volume} has no snapshot ${name}`, 'never');
   if (since !== undefined && (older?.mark === undefined || older.mark > wanted.mark!))
-    throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${since} that is older than ${name}`, 'never');
+    throw new KontikiError(
+      'VOLUME_CUT',
+      `the volume ${volume} has no snapshot ${since} that is older than ${name}`,
+      'never',
+    );
   if (wanted.isReleased === true)
-    throw new Fault('VOLUME_CUT', `the snapshot ${name} of ${volume} was released, and holds no data`, 'never');
-  if (wanted.nodes.length === 0) throw lostVolumeSnapshotFault(volume, name);
+    throw new KontikiError('VOLUME_CUT', `the snapshot ${name} of ${volume} was released, and holds no data`, 'never');
+  if (wanted.nodes.length === 0) throw lostVolumeSnapshotError(volume, name);
   const files = (await process.copyOf(volume))?.snapshots;
   const base = older && { name: older.id, mark: older.mark! };
-  const noBase = new Fault('VOLUME_CUT_BASE', `no replica of ${volume} has both ${name} and ${since}`, 'never');
+  const noBase = new KontikiError('VOLUME_CUT_BASE', `no replica of ${volume} has both ${name} and ${since}`, 'never');
   let lacksBase = false;
   if (files?.has(name, wanted.mark) === true) {
     lacksBase = base !== undefined && isBackupSnapshot(base.name) && !files.hasPassed(base);
@@ -213,14 +217,14 @@ async function* read(
       return {};
     } catch (error) {
       // The read cannot be retried once data has been delivered to the caller.
-      if (hasBegun || isFault(error, 'VOLUME_QUESTION')) throw error;
-      if (isFault(error, 'VOLUME_CUT_BASE')) lacksBase = true;
+      if (hasBegun || isKontikiError(error, 'VOLUME_QUESTION')) throw error;
+      if (isKontikiError(error, 'VOLUME_CUT_BASE')) lacksBase = true;
       else failures.push(`${node}: ${errorMessageOf(error)}`);
     }
   }
   if (lacksBase && failures.length === 0) throw noBase;
   const why = failures.join('; ') || `the replica on ${wanted.nodes.join(' and ')} has lost it`;
-  throw new Fault('VOLUME_CUT', `the snapshot ${name} of ${volume} cannot be read: ${why}`, 'later');
+  throw new KontikiError('VOLUME_CUT', `the snapshot ${name} of ${volume} cannot be read: ${why}`, 'later');
 }
 
 async function* readRegion(
@@ -228,7 +232,8 @@ async function* readRegion(
   { volume, name, region }: NonNullable<VolumeContentRequest['readRegion']>,
 ): AsyncGenerator<VolumeExtent, unknown, void> {
   const files = (await process.copyOf(volume))?.snapshots;
-  if (files === undefined) throw new Fault('VOLUME_CUT', `${process.node} has no replica of ${volume}`, 'elsewhere');
+  if (files === undefined)
+    throw new KontikiError('VOLUME_CUT', `${process.node} has no replica of ${volume}`, 'elsewhere');
   return yield* files.readRegion(name, region);
 }
 
@@ -253,7 +258,7 @@ async function fill(
     if (kept !== undefined) {
       const digests = await Array.fromAsync(readDigests(process, served, { first: 0, count: kept.count }));
       if (String(combineHashes(digests)) !== kept.digest)
-        throw new Fault('VOLUME_IN_USE', `another attempt has changed the volume ${volume}`, 'later');
+        throw new KontikiError('VOLUME_IN_USE', `another attempt has changed the volume ${volume}`, 'later');
     }
     const keptBytes = (kept?.count ?? 0) * VOLUME_REGION_BYTES;
     // An earlier attempt may have left data where this content has none.
@@ -265,7 +270,7 @@ async function fill(
       await dropVolumeSnapshot(process, from.volume, cloneSourceSnapshotName(volume));
     await process.records.change(volume, ({ source: _filled, ...record }) => {
       if (record.generation !== served.generation)
-        throw new Fault('VOLUME_IN_USE', `another attempt is filling the volume ${volume}`, 'later');
+        throw new KontikiError('VOLUME_IN_USE', `another attempt is filling the volume ${volume}`, 'later');
       // From now on the volume has content, so a copy without files means data loss.
       return { ...record, ...(bytes > 0 && { formatted: true }) };
     });
@@ -276,14 +281,14 @@ async function fill(
 async function requireUnfilled(process: VolumesProcess, volume: string): Promise<VolumeRecord> {
   const record = await process.records.newest(volume);
   if (record.source !== undefined) return record;
-  throw new Fault('VOLUME_FILLED', `the volume ${volume} is in use already: only a new one is filled`, 'never');
+  throw new KontikiError('VOLUME_FILLED', `the volume ${volume} is in use already: only a new one is filled`, 'never');
 }
 
 function requireRegions({ first, count }: { first: number; count: number }): void {
   if (Number.isInteger(first) && first >= 0 && Number.isInteger(count) && count >= 0 && count <= DIGESTS_AT_ONCE_MAX)
     return;
   const message = `digests are asked for ${count} regions from ${first} on; at most ${DIGESTS_AT_ONCE_MAX} are given`;
-  throw new Fault('VOLUME_PIECE', message, 'never');
+  throw new KontikiError('VOLUME_PIECE', message, 'never');
 }
 
 async function countFilled(
@@ -372,7 +377,11 @@ async function clear(served: ServedVolume, from: number, bytes: number): Promise
 function check({ offset, bytes }: VolumeExtent, volume: string): void {
   if (offset % PAGE_BYTES === 0 && bytes.length % PAGE_BYTES === 0) return;
   const where = `${bytes.length} bytes at ${offset}`;
-  throw new Fault('VOLUME_PIECE', `${volume} is filled in parts of ${PAGE_BYTES} bytes, and gets ${where}`, 'never');
+  throw new KontikiError(
+    'VOLUME_PIECE',
+    `${volume} is filled in parts of ${PAGE_BYTES} bytes, and gets ${where}`,
+    'never',
+  );
 }
 
 /** Fills a volume from the source that its record names: a snapshot, or the current content of another volume. */
@@ -380,7 +389,7 @@ export async function fillVolumeFromSource(process: VolumesProcess, volume: stri
   const { source } = await process.records.newest(volume);
   if (source === undefined) return {};
   if (source.volume === undefined)
-    throw new Fault('VOLUME_SOURCE', `only the creator of the volume ${volume} can fill it`, 'never');
+    throw new KontikiError('VOLUME_SOURCE', `only the creator of the volume ${volume} can fill it`, 'never');
   const from = source.volume;
   const name = source.snapshot ?? cloneSourceSnapshotName(volume);
   if (source.snapshot === undefined) await takeVolumeSnapshot(process, { volume: from, name, into: volume });
@@ -396,6 +405,6 @@ export async function dropVolumeSnapshot(process: VolumesProcess, volume: string
       (now) => findSnapshotIn(now, name) && { ...now, snapshots: now.snapshots.filter(({ id }) => id !== name) },
     )
     .catch((error: unknown) => {
-      if (!isFault(error, 'VOLUME_UNKNOWN')) throw error;
+      if (!isKontikiError(error, 'VOLUME_UNKNOWN')) throw error;
     });
 }

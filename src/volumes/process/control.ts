@@ -7,7 +7,7 @@
  * state, which lacks a recently created volume, would put that volume's data at risk.
  */
 import { PendingCalls } from '#src/base/pending-calls.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { VolumeConnection, VolumeTlsCredentials } from '#src/base/ports/volume-network.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { AgentVolumePermission, VolumeCopyReport } from '#src/volumes/records/messages.ts';
@@ -79,7 +79,8 @@ export class VolumeControlSocket {
     this.#take = take;
     this.#pending = new PendingCalls({
       clock: machine.clock,
-      errorOf: () => new Fault('VOLUME_NODE_AWAY', `the node did not answer within ${ANSWER_MS / 1000} s`, 'later'),
+      errorOf: () =>
+        new KontikiError('VOLUME_NODE_AWAY', `the node did not answer within ${ANSWER_MS / 1000} s`, 'later'),
     });
   }
 
@@ -101,11 +102,11 @@ export class VolumeControlSocket {
     this.#socket?.write(lineOf(message));
   }
 
-  /** Sends a request to the node and waits for the response. Faults: VOLUME_NODE_AWAY, VOLUME_REFUSED. */
+  /** Sends a request to the node and waits for the response. @throws VOLUME_NODE_AWAY, VOLUME_REFUSED. */
   async ask(question: VolumeControlRequest): Promise<unknown> {
     const socket = this.#socket;
     if (socket === undefined)
-      throw new Fault('VOLUME_NODE_AWAY', 'the node is not connected to its volume process', 'later');
+      throw new KontikiError('VOLUME_NODE_AWAY', 'the node is not connected to its volume process', 'later');
     return await this.#pending.call((ask) => socket.write(lineOf({ ask, ...question })), {
       method: 'ask',
       timeoutMs: ANSWER_MS,
@@ -139,7 +140,7 @@ export class VolumeControlSocket {
 
   /** Fails all pending requests, because a response can arrive only on the connection that its request was sent on. */
   #failPending(): void {
-    this.#pending.rejectAll(new Fault('VOLUME_NODE_AWAY', 'the node went away before it answered', 'later'));
+    this.#pending.rejectAll(new KontikiError('VOLUME_NODE_AWAY', 'the node went away before it answered', 'later'));
   }
 
   #line(line: string, socket: VolumeConnection): void {
@@ -149,7 +150,7 @@ export class VolumeControlSocket {
       const { answer, value, error } = message;
       if (answer === undefined) this.#take(message);
       else if (error === undefined) this.#pending.resolve(answer, value);
-      else this.#pending.reject(answer, new Fault('VOLUME_REFUSED', error, 'later'));
+      else this.#pending.reject(answer, new KontikiError('VOLUME_REFUSED', error, 'later'));
     } catch (error) {
       socket.write(
         lineOf({ log: `the volume process failed to handle a message from its node: ${errorMessageOf(error)}` }),

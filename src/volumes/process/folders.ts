@@ -1,7 +1,7 @@
 /** Reading, syncing and deleting the folders of copies, so that neither an error nor a crash is mistaken for missing data. */
 import { dirname, join } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 
 /**
  * Returns undefined if the path does not exist. Only ENOENT means that, and any other error is rethrown. Callers delete
@@ -23,7 +23,7 @@ export async function undefinedIfFilesDamaged<T>(work: Promise<T>): Promise<T | 
   try {
     return await work;
   } catch (error) {
-    if (isFault(error, 'VOLUME_DAMAGED')) return undefined;
+    if (isKontikiError(error, 'VOLUME_DAMAGED')) return undefined;
     throw error;
   }
 }

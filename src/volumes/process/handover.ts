@@ -9,7 +9,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { InheritedSharedVolume } from '#src/volumes/shared/shares.ts';
 
 /** The timeout for the successor to start, and for pending requests to be answered. */
@@ -38,7 +38,8 @@ export interface SuccessorAbilities {
 
 /**
  * Starts a successor and hands the volumes to it. `letGo` is called when the successor is ready. Resolves when this
- * process can exit. Faults: VOLUME_SUCCESSOR, with nothing changed.
+ * process can exit.
+ * @throws VOLUME_SUCCESSOR, with nothing changed.
  */
 export async function handOverVolumes(
   program: readonly string[],
@@ -53,7 +54,9 @@ export async function handOverVolumes(
   });
   const failed = Promise.withResolvers<never>();
   const fail = (why: string): void =>
-    failed.reject(new Fault('VOLUME_SUCCESSOR', `the program that is to take over does not start: ${why}`, 'later'));
+    failed.reject(
+      new KontikiError('VOLUME_SUCCESSOR', `the program that is to take over does not start: ${why}`, 'later'),
+    );
   child.on('error', ({ message }) => fail(message));
   child.on('exit', (code, signal) => fail(`it ended with ${signal ?? code}`));
   const late = setTimeout(() => fail(`it was not ready within ${READY_MS / 1000} s`), READY_MS);

@@ -16,7 +16,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { PodFence } from '#src/volumes/fencing/pod-fence.ts';
 import { podsStoppedByMs } from '#src/volumes/fencing/pod-lease.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -295,7 +295,7 @@ export class VolumesProcess {
   async start(inherited?: readonly InheritedVolume[]): Promise<void> {
     const { disk, kernel, network } = this.#machine;
     const missing = kernel.missingHere();
-    if (missing !== undefined) throw new Fault('VOLUME_MACHINE', missing, 'elsewhere');
+    if (missing !== undefined) throw new KontikiError('VOLUME_MACHINE', missing, 'elsewhere');
     await disk.makeFolder(this.#folder);
     await disk.syncFolder(dirname(this.#folder));
     await this.#devices.open(inherited);

@@ -1,5 +1,5 @@
 /** The volume records that this process knows, and its requests to read and change them in the cluster. */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { AgentVolumePermission } from '#src/volumes/records/messages.ts';
 import type { VolumeControlRequest, VolumeControlSocket } from './control.ts';
@@ -60,17 +60,17 @@ export class VolumeRecordCache {
     return ((await this.#control.ask({ mayOpen })) as { isAllowed?: boolean } | null)?.isAllowed !== false;
   }
 
-  /** Returns the locally cached volume record, fetching it if there is none. Faults: VOLUME_UNKNOWN. */
+  /** Returns the locally cached volume record, fetching it if there is none. @throws VOLUME_UNKNOWN. */
   async record(id: string): Promise<VolumeRecord> {
     const record = this.#records.get(id) ?? (await this.ask({ record: id }));
-    if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
+    if (record === undefined) throw new KontikiError('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
     return record;
   }
 
-  /** Fetches the current volume record from the cluster. Faults: VOLUME_UNKNOWN. */
+  /** Fetches the current volume record from the cluster. @throws VOLUME_UNKNOWN. */
   async newest(id: string): Promise<VolumeRecord> {
     const record = await this.ask({ record: id });
-    if (!record) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
+    if (!record) throw new KontikiError('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
     return record;
   }
 
@@ -100,7 +100,7 @@ export class VolumeRecordCache {
     const free = ({ writer, isLent: _isLent, ...others }: VolumeRecord): VolumeRecord | undefined =>
       writer === node ? others : undefined;
     await this.change(id, free).catch((error: unknown) => {
-      if (!isFault(error, 'VOLUME_UNKNOWN')) throw error;
+      if (!isKontikiError(error, 'VOLUME_UNKNOWN')) throw error;
     });
   }
 }

@@ -1,5 +1,5 @@
 /** Sends the state of the volumes to the node when it has changed. The node uses it for status and metrics. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { ReportedVolumeState, VolumeControlSocket } from './control.ts';
 

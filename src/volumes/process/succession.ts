@@ -3,7 +3,7 @@
  * Read next: handover.ts (starts the successor), call-queue.ts.
  */
 import { dirname } from 'node:path';
-import { assert, errorMessageOf, isFault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { PodFence } from '#src/volumes/fencing/pod-fence.ts';
 import type { InheritedVolume, SuccessorAbilities } from './handover.ts';
@@ -57,7 +57,7 @@ export class VolumeSuccession {
         await this.#host.calls.suspendFor(() => this.#handOver(program));
         return this.#host.gone();
       } catch (error) {
-        if (!isFault(error, 'VOLUME_BUSY') || attempt === HANDOVER_ATTEMPTS_MAX) throw error;
+        if (!isKontikiError(error, 'VOLUME_BUSY') || attempt === HANDOVER_ATTEMPTS_MAX) throw error;
         this.#host.log(`failed to hand the volumes over to the new release; retrying: ${errorMessageOf(error)}`);
       }
       await pause(this.#host.clock, HANDOVER_RETRY_MS);

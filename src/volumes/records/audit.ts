@@ -3,7 +3,7 @@
  * volume of a restored cluster gets a writer. It also carries out an administrator's choice between two histories.
  * Read next: lineage.ts (the rules), reports.ts (the nodes' reports).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { cloneSourceSnapshotName, type VolumeRecord } from '#src/volumes/record.ts';
 import {
@@ -31,13 +31,13 @@ export interface VolumeRecordAudit {
   /** Corrects all volume records, and returns the nodes' storage reports. Runs on the leader. */
   audit(awayMs: (node: string) => number): Promise<NodeStorageReports>;
   /**
-   * Checks a record change that a volume process requests, before a new writer may start. Faults: VOLUME_UNCOMPARED
-   * while the record is older than the copies.
+   * Checks a record change that a volume process requests, before a new writer may start.
+   * @throws VOLUME_UNCOMPARED while the record is older than the copies.
    */
   beforeWriter: (id: string, to: VolumeRecord) => Promise<void>;
   /**
-   * Uses or discards the copy that was most recently set aside on the given node. Faults: VOLUME_COPIES,
-   * VOLUME_CHANGED.
+   * Uses or discards the copy that was most recently set aside on the given node.
+   * @throws VOLUME_COPIES, VOLUME_CHANGED.
    */
   choose(record: VolumeRecord, order: { use: string } | { discard: string }): Promise<void>;
 }
@@ -91,7 +91,8 @@ export function createVolumeRecordAudit(options: {
     async beforeWriter(id, to) {
       // If the copies' files were deleted, a volume process may still have them open, and would acknowledge writes that
       // are on no disk.
-      if (isFirstWriterOfLost(records.localRecord(id), to)) throw new Fault('VOLUME_UNCOMPARED', whyLost(id), 'later');
+      if (isFirstWriterOfLost(records.localRecord(id), to))
+        throw new KontikiError('VOLUME_UNCOMPARED', whyLost(id), 'later');
       if (cluster === undefined || to.cluster === cluster) return;
       const record = (await records.confirmed()).records.find((one) => one.id === id);
       if (record === undefined || record.cluster === cluster || to.generation === record.generation) return;
@@ -101,7 +102,7 @@ export function createVolumeRecordAudit(options: {
       if (!isOld) return;
       // The volume record has changed, so the volume process retries its request with the new record.
       if (await store(record, correctVolumeRecord(record, rooms, cluster))) return;
-      throw new Fault('VOLUME_UNCOMPARED', whyUncompared(record, rooms), 'later');
+      throw new KontikiError('VOLUME_UNCOMPARED', whyUncompared(record, rooms), 'later');
     },
 
     async choose(record, order) {
@@ -154,7 +155,7 @@ function withoutFinishedChoices(record: VolumeRecord, rooms: NodeStorageReports)
 }
 
 function refuse(why: string): never {
-  throw new Fault('VOLUME_COPIES', why, 'never');
+  throw new KontikiError('VOLUME_COPIES', why, 'never');
 }
 
 const noneOn = (node: string, all: readonly { node: string }[]): string =>

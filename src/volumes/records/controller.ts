@@ -1,7 +1,7 @@
 /** The server side of replicated volumes. It handles the nodes' requests, and places copies. */
 import { fanOut } from '#src/base/fan-out.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { nodeWritesOrStoresVolume, isVolumeVerifyPending, type VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeRecords, VolumesState } from './records.ts';
@@ -29,7 +29,7 @@ import {
   RUNNING_VOLUME_WRITER_STATES,
   type NodeStorageReports,
 } from './reports.ts';
-import { checkVolumeGrowth, claimableBytes, noRoomForVolumeFault, uncommittedBytes } from './space.ts';
+import { checkVolumeGrowth, claimableBytes, noRoomForVolumeError, uncommittedBytes } from './space.ts';
 
 export { RUNNING_VOLUME_WRITER_STATES as SERVES };
 
@@ -42,15 +42,16 @@ type RecordChange = Extract<VolumeClusterRequest, { change: object }>['change'];
 
 export interface VolumesController extends Omit<VolumeRecordAudit, 'beforeWriter'> {
   /**
-   * Handles a request from the node `node`. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED, VOLUME_CHANGE, VOLUME_NO_NODE,
+   * Handles a request from the node `node`.
+   * @throws VOLUME_UNKNOWN, VOLUME_CHANGED, VOLUME_CHANGE, VOLUME_NO_NODE,
    * VOLUME_ROOM, VOLUME_TOO_LARGE, and VOLUME_RIGHTS for an agent.
    */
   answer(node: string, question: VolumeClusterRequest): Promise<unknown>;
   /** Replaces copies on nodes that have been unreachable for a long time, or are degraded. Runs on the leader. */
   mend(awayMs: (node: string) => number): Promise<void>;
-  /** Carries out an administrator's command. Faults: VOLUME_UNKNOWN, VOLUME_COPIES, VOLUME_CHANGED. */
+  /** Carries out an administrator's command. @throws VOLUME_UNKNOWN, VOLUME_COPIES, VOLUME_CHANGED. */
   order(id: string, wanted: VolumeCopyCommand): Promise<VolumeRecord>;
-  /** Asks the volume's writer to compare the in-sync copies. Faults: VOLUME_COPIES, VOLUME_CHANGED. */
+  /** Asks the volume's writer to compare the in-sync copies. @throws VOLUME_COPIES, VOLUME_CHANGED. */
   verify(record: VolumeRecord): Promise<void>;
   /**
    * Collects each node's storage report. Nodes that do not respond are missing. With `nodes`, only those are queried.
@@ -141,7 +142,11 @@ export function createVolumesController(options: {
       copies < 1 ||
       copies > VOLUME_COPIES_MAX
     )
-      throw new Fault('VOLUME_CHANGE', `a volume has 1 to ${VOLUME_COPIES_MAX} replicas and some bytes`, 'never');
+      throw new KontikiError(
+        'VOLUME_CHANGE',
+        `a volume has 1 to ${VOLUME_COPIES_MAX} replicas and some bytes`,
+        'never',
+      );
     const { records: known } = await records.confirmed();
     const there = known.find((one) => one.id === id);
     if (there !== undefined) return there;
@@ -162,9 +167,9 @@ export function createVolumesController(options: {
         missing ? `${name}: ${missing}` : [],
       );
       const why = lacks.join('; ') || 'no node answers';
-      throw new Fault('VOLUME_NO_NODE', `no node can host replicated volumes: ${why}`, 'later');
+      throw new KontikiError('VOLUME_NO_NODE', `no node can host replicated volumes: ${why}`, 'later');
     }
-    if (chosen.length === 0) throw noRoomForVolumeFault(bytes, all);
+    if (chosen.length === 0) throw noRoomForVolumeError(bytes, all);
     return {
       id,
       bytes,
@@ -197,7 +202,7 @@ export function createVolumesController(options: {
     const state = await records.confirmed();
     const isNeeded = areAgentsNeeded(state);
     const refuse = (why: string): never => {
-      throw new Fault('VOLUME_RIGHTS', `${node} may not do this with volumes: ${why}`, 'later');
+      throw new KontikiError('VOLUME_RIGHTS', `${node} may not do this with volumes: ${why}`, 'later');
     };
     if (('create' in question || 'remove' in question) && !isNeeded) refuse('servers make and delete them');
     if ('remove' in question && options.isClaimed(question.remove)) refuse('a claim has the volume');
@@ -232,7 +237,7 @@ export function createVolumesController(options: {
       .catch(() => undefined);
     const state = (room as NodeStorageReport | undefined)?.states[id]?.state;
     if (state !== undefined && RUNNING_VOLUME_WRITER_STATES.has(state))
-      throw new Fault('VOLUME_CHANGE', `the files of the volume ${id} are served by ${home}`, 'later');
+      throw new KontikiError('VOLUME_CHANGE', `the files of the volume ${id} are served by ${home}`, 'later');
   }
 
   return {
@@ -266,7 +271,7 @@ export function createVolumesController(options: {
       const found = await rooms();
       const { records: known } = await records.confirmed();
       const record = known.find((one) => one.id === id);
-      if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
+      if (record === undefined) throw new KontikiError('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
       const to = applyVolumeCopyCommand(record, wanted, { rooms: found, places: placesOf(found), cluster });
       return await records.change({ id, revision: record.revision ?? 0, to }, true);
     },
@@ -274,7 +279,7 @@ export function createVolumesController(options: {
       const { id, revision = 0, verifyRequest = 0 } = record;
       const confirmed = confirmedVolumeCopies(record, await rooms());
       if (confirmed.length < 2)
-        throw new Fault(
+        throw new KontikiError(
           'VOLUME_COPIES',
           `a comparison needs two in-sync replicas on nodes that answer, and there ${confirmed.length === 0 ? 'is none' : `is only the one on ${confirmed[0]}`}: see 'kontiki volume'`,
           'never',
@@ -333,7 +338,8 @@ export function createVolumesController(options: {
 
 /**
  * Applies an administrator's command to add or remove a volume copy. A copy is removed only if another node has
- * confirmed that it has an in-sync copy. Faults: VOLUME_COPIES.
+ * confirmed that it has an in-sync copy.
+ * @throws VOLUME_COPIES.
  */
 export function applyVolumeCopyCommand(
   stored: VolumeRecord,
@@ -345,7 +351,7 @@ export function applyVolumeCopyCommand(
   }: { rooms: NodeStorageReports; places: VolumeCopyCandidateNode[]; cluster: string | undefined },
 ): VolumeRecord {
   if (isVolumeFromBeforeRestore(stored, cluster))
-    throw new Fault(
+    throw new KontikiError(
       'VOLUME_COPIES',
       'its replicas are not compared with the restored cluster yet: start their nodes',
       'later',

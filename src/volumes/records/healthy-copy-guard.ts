@@ -2,7 +2,7 @@
  * Keeps a writer with a bad link from excluding its healthy copies. To that writer they seem silent, but without them the
  * volume could never leave its machine: the link is too bad to resync them. Its writes wait instead, until its Pod has moved.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 
@@ -39,7 +39,7 @@ export function createHealthyCopyGuard(options: {
     const firstMs = refusals.get(id)?.firstMs ?? nowMs;
     refusals.set(id, { firstMs, lastMs: nowMs });
     if (nowMs - firstMs < REFUSE_MS_MAX)
-      throw new Fault(
+      throw new KontikiError(
         'VOLUME_CHANGE',
         `the volume ${id} keeps its other replica, since ${writer} has a bad link`,
         'later',

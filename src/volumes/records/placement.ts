@@ -2,7 +2,7 @@
  * Decides which nodes get the copies of a volume, which copies may be removed, and what the loss of a node would cost.
  * Pure.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import {
   isBackupSnapshot,
   currentVolumeCopyMismatch,
@@ -111,8 +111,8 @@ export function snapshotsOnlyOnNode(
 }
 
 /**
- * Returns the record after adding or removing a copy. `places` lists the nodes that respond. Faults: VOLUME_COPIES with
- * the reason.
+ * Returns the record after adding or removing a copy. `places` lists the nodes that respond.
+ * @throws VOLUME_COPIES with the reason.
  */
 export function addOrRemoveVolumeCopy(
   record: VolumeRecord,
@@ -121,7 +121,7 @@ export function addOrRemoveVolumeCopy(
 ): VolumeRecord {
   const { copies, wanted, bytes, snapshots } = record;
   const refuse = (why: string): never => {
-    throw new Fault('VOLUME_COPIES', why, 'never');
+    throw new KontikiError('VOLUME_COPIES', why, 'never');
   };
   const here = copies.map(({ node }) => node);
   if (order.remove !== undefined) {

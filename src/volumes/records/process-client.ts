@@ -5,7 +5,7 @@
  * Read next: process-connection.ts.
  */
 import { Backoff } from '#src/base/backoff.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';

@@ -2,7 +2,7 @@
  * One connection from a node to its volume process, with all that the node has sent and heard on it. It encodes the
  * control messages (../process/control.ts), whose field names are shared with processes of other releases.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -90,7 +90,7 @@ export class VolumeProcessConnection {
     return this.#unansweredPings > UNANSWERED_MAX;
   }
 
-  /** Connects to the process, and starts it if it is not running. Faults: VOLUME_PROCESS. */
+  /** Connects to the process, and starts it if it is not running. @throws VOLUME_PROCESS. */
   async open(): Promise<void> {
     const { process, clock, port } = this.#options;
     this.#link = await process.connect({

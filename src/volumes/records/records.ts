@@ -13,7 +13,7 @@
 import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { getClusterRecord, keyUnchangedCondition, putClusterRecord } from '#src/cluster/record-data.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { checkVolumeRecordChange } from './allowed-changes.ts';
 import type { VolumeProcessEndpoint } from './messages.ts';
@@ -36,11 +36,11 @@ export interface VolumeRecords {
   confirmed(): Promise<VolumesState>;
   local(): VolumesState;
   localRecord(id: string): VolumeRecord | undefined;
-  /** Creates a volume record. Faults: VOLUME_TAKEN if it already exists. */
+  /** Creates a volume record. @throws VOLUME_TAKEN if it already exists. */
   create(record: VolumeRecord): Promise<VolumeRecord>;
   /**
-   * Changes a record. A deleted volume without snapshots is removed. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED on a
-   * conflict, VOLUME_CHANGE for an invalid change.
+   * Changes a record. A deleted volume without snapshots is removed.
+   * @throws VOLUME_UNKNOWN, VOLUME_CHANGED on a conflict, VOLUME_CHANGE for an invalid change.
    */
   change(of: { id: string; revision: number; to: VolumeRecord }, isOfCluster?: boolean): Promise<VolumeRecord>;
   remove(id: string): Promise<void>;
@@ -88,7 +88,7 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
       },
     );
     if (result?.ok !== true)
-      throw new Fault('VOLUME_CHANGED', `the record of the volume ${record.id} was changed meanwhile`, 'later');
+      throw new KontikiError('VOLUME_CHANGED', `the record of the volume ${record.id} was changed meanwhile`, 'later');
     return getVolumeRecord(reader.local(), record.id) ?? record;
   }
 
@@ -97,21 +97,21 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
     local: () => stateOf(reader.local()),
     localRecord: (id) => getVolumeRecord(reader.local(), id),
     async create(record) {
-      if (!ID.test(record.id)) throw new Fault('VOLUME_CHANGE', `'${record.id}' is not a volume name`, 'never');
+      if (!ID.test(record.id)) throw new KontikiError('VOLUME_CHANGE', `'${record.id}' is not a volume name`, 'never');
       const view = await confirm();
       if (getVolumeRecord(view, record.id) !== undefined)
-        throw new Fault('VOLUME_TAKEN', `there is a volume ${record.id} already`, 'never');
+        throw new KontikiError('VOLUME_TAKEN', `there is a volume ${record.id} already`, 'never');
       return await put(view, record);
     },
     async change({ id, revision, to }, isOfCluster = false) {
       const view = await confirm();
       const before = getVolumeRecord(view, id);
-      if (before === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
+      if (before === undefined) throw new KontikiError('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
       if (before.revision !== revision)
-        throw new Fault('VOLUME_CHANGED', `the record of the volume ${id} was changed meanwhile`, 'later');
+        throw new KontikiError('VOLUME_CHANGED', `the record of the volume ${id} was changed meanwhile`, 'later');
       const why = isOfCluster ? undefined : checkVolumeRecordChange(before, to);
       if (why !== undefined)
-        throw new Fault('VOLUME_CHANGE', `the volume ${id} cannot be changed in this way: ${why}`, 'never');
+        throw new KontikiError('VOLUME_CHANGE', `the volume ${id} cannot be changed in this way: ${why}`, 'never');
       return await put(view, to);
     },
     async remove(id) {

@@ -2,7 +2,7 @@
  * Accounts for the disk space of replicated volumes. Copies are sparse files, so a disk's free space says little: each
  * copy may still grow to the size of its volume, and its snapshots need space beside it. Pure.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { NodeStorageReport } from './messages.ts';
 
@@ -46,10 +46,10 @@ export function claimableBytes(node: string, records: readonly VolumeRecord[], r
   return (uncommittedBytes(node, records, report) - sum(keptForSnapshots)) / (1 + SNAPSHOT_SHARE);
 }
 
-/** Faults: VOLUME_TOO_LARGE. */
+/** @throws VOLUME_TOO_LARGE. */
 export function checkVolumeSize(bytes: number): void {
   if (bytes > VOLUME_BYTES_MAX)
-    throw new Fault(
+    throw new KontikiError(
       'VOLUME_TOO_LARGE',
       `the claim asks for ${gibibytes(bytes)}, and a replicated volume has at most 8T (${gibibytes(VOLUME_BYTES_MAX)}): lower spec.resources.requests.storage`,
       'never',
@@ -58,7 +58,8 @@ export function checkVolumeSize(bytes: number): void {
 
 /**
  * Checks that every copy of a volume has room for a new size. A volume never shrinks, so a node that does not answer
- * refuses the growth too. Faults: VOLUME_TOO_LARGE, VOLUME_ROOM.
+ * refuses the growth too.
+ * @throws VOLUME_TOO_LARGE, VOLUME_ROOM.
  */
 export function checkVolumeGrowth(
   record: VolumeRecord,
@@ -73,14 +74,17 @@ export function checkVolumeGrowth(
     return largest < bytes ? [`${node} has room for ${gibibytes(largest)}`] : [];
   });
   if (obstacles.length > 0)
-    throw new Fault(
+    throw new KontikiError(
       'VOLUME_ROOM',
       `not every replica can grow to ${gibibytes(bytes)}: ${obstacles.join(', ')}. Lower spec.resources.requests.storage of the claim, or move the replica ('kontiki volume move')`,
       'later',
     );
 }
 
-export function noRoomForVolumeFault(bytes: number, nodes: readonly { node: string; freeBytes: number }[]): Fault {
+export function noRoomForVolumeError(
+  bytes: number,
+  nodes: readonly { node: string; freeBytes: number }[],
+): KontikiError {
   const free = nodes.map(({ node, freeBytes }) => `${node} has ${gibibytes(freeBytes)}`);
-  return new Fault('VOLUME_ROOM', `no node has room for ${gibibytes(bytes)}: ${free.join(', ')}`, 'later');
+  return new KontikiError('VOLUME_ROOM', `no node has room for ${gibibytes(bytes)}: ${free.join(', ')}`, 'later');
 }

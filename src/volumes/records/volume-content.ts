@@ -6,7 +6,7 @@
  */
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { SnapshotReadOptions, VolumeExtent, VolumeProcess } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord, VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import {
@@ -37,18 +37,21 @@ export interface VolumeContentClient {
   snapshot(volume: string, name: string): Promise<VolumeSnapshotRecord>;
   /**
    * Takes snapshots of several volumes, which together are crash-consistent for a Pod that writes them. Returns them in
-   * the same order. Faults: VOLUME_QUESTION if their writer runs a release that cannot do that.
+   * the same order.
+   * @throws VOLUME_QUESTION if their writer runs a release that cannot do that.
    */
   snapshotTogether(volumes: readonly string[], name: string): Promise<VolumeSnapshotRecord[]>;
   /**
    * Yields the non-zero pieces by offset, at most 1 MiB each. With `since`, an older snapshot, yields what may differ from
-   * it, including zeros. A slow reader blocks nothing. Faults: VOLUME_CUT_BASE if `since` is a backup's snapshot, and no
+   * it, including zeros. A slow reader blocks nothing.
+   * @throws VOLUME_CUT_BASE if `since` is a backup's snapshot, and no
    * copy has both; only the whole snapshot can be read then.
    */
   read(of: { volume: string; name: string; since?: string } & SnapshotReadOptions): AsyncIterable<VolumeExtent>;
   /**
    * Returns the digests of up to 1024 regions of a snapshot, and of what `read` with `since` takes them to have been.
-   * Undefined if the copy's node runs an earlier release. Faults: as `read`.
+   * Undefined if the copy's node runs an earlier release.
+   * @throws as `read`.
    */
   digests(of: RegionDigestRequest): Promise<RegionDigests | undefined>;
   /** Returns how many regions in a row have these digests in a volume whose `fill` was interrupted; 0 for any other. */
@@ -69,16 +72,16 @@ export interface VolumeContentClient {
    * `since`, until a newer one is released.
    */
   release(volume: string, name: string): Promise<void>;
-  /** Faults: VOLUME_MOUNTED. */
+  /** @throws VOLUME_MOUNTED. */
   requireUnmounted(volume: string): Promise<void>;
-  /** Runs e2fsck on a volume that is not mounted, preferably on `node`. Faults: VOLUME_MOUNTED. */
+  /** Runs e2fsck on a volume that is not mounted, preferably on `node`. @throws VOLUME_MOUNTED. */
   repair(volume: string, node: string | undefined): Promise<FileSystemRepairResult>;
   /** Lists a volume's snapshots, including unfinished and lost ones, which have no `nodes`. */
   list(volume: string): Promise<VolumeSnapshotRecord[]>;
 }
 
 function unlessEarlierRelease(error: unknown): undefined {
-  if (!isFault(error, 'VOLUME_QUESTION')) throw error;
+  if (!isKontikiError(error, 'VOLUME_QUESTION')) throw error;
 }
 
 export function createVolumeContentClient(options: {
@@ -104,7 +107,7 @@ export function createVolumeContentClient(options: {
       try {
         return (await resultOf({ look: { volume } })) as VolumeRecord;
       } catch (error) {
-        if (!(error instanceof Fault) || error.retry === 'never' || clock.monotonicMs() > untilMs) throw error;
+        if (!(error instanceof KontikiError) || error.retry === 'never' || clock.monotonicMs() > untilMs) throw error;
         await pause(clock, POLL_MS);
       }
     }
@@ -117,7 +120,7 @@ export function createVolumeContentClient(options: {
       try {
         return void (await cluster.ask({ create: asked }));
       } catch (error) {
-        if (!isFault(error, 'VOLUME_NO_NODE') || clock.monotonicMs() > untilMs) throw error;
+        if (!isKontikiError(error, 'VOLUME_NO_NODE') || clock.monotonicMs() > untilMs) throw error;
         await pause(clock, POLL_MS);
       }
     }
@@ -138,7 +141,7 @@ export function createVolumeContentClient(options: {
         await records.change({ id: volume, revision: record.revision ?? 0, to: { ...record, snapshots } });
         return;
       } catch (error) {
-        if (!isFault(error, 'VOLUME_CHANGED') || attempt === ATTEMPTS_MAX) throw error;
+        if (!isKontikiError(error, 'VOLUME_CHANGED') || attempt === ATTEMPTS_MAX) throw error;
       }
     }
   }
@@ -156,7 +159,7 @@ export function createVolumeContentClient(options: {
     }
     for (const { id, writer } of parts.length > 1 ? before : [])
       if ((await ready(id)).writer !== writer)
-        throw new Fault('VOLUME_CUT', `the volume ${id} has moved while its group was cut`, 'later');
+        throw new KontikiError('VOLUME_CUT', `the volume ${id} has moved while its group was cut`, 'later');
     return volumes.map((id) => made.get(id)!);
   }
 
@@ -197,7 +200,7 @@ export function createVolumeContentClient(options: {
     async list(volume) {
       const { records: all } = await records.confirmed();
       const record = all.find(({ id }) => id === volume);
-      if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${volume}`, 'never');
+      if (record === undefined) throw new KontikiError('VOLUME_UNKNOWN', `there is no volume ${volume}`, 'never');
       return record.snapshots;
     },
   };

@@ -1,5 +1,5 @@
 /** What a copy knows about the blocks of a range, as it reports that to the writer. */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 
 export const BLOCK_STATE = {
   /** The block matches its checksum. */

@@ -1,5 +1,5 @@
 /** Marks track which regions may differ between copies (core.ts). The writer starts a new mark every few seconds. */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { hasBacklog } from './backlog.ts';
 import type { VolumeCopyPeer, VolumeWriterCore } from './core.ts';
 import { beginVolumeOperation, settleVolumeFlushes, startUnblockedVolumeOperations } from './operations.ts';

@@ -6,7 +6,7 @@
  * next writer has a new generation.
  * Read next: core.ts (its state, and which file does what).
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { VolumeVerifyProgress } from '#src/volumes/record.ts';
 import {
   confirmInSyncCopies,

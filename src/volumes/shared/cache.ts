@@ -2,7 +2,7 @@
  * A machine's cache of a shared volume: names, attributes, and the content of small files. Entries are valid until the
  * volume's file server recalls them (leases.ts). The mount consults the cache before it sends a request. Pure.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from './limits.ts';
 import { FUSE_ATTR_BYTES, FUSE_ENTRY_BYTES, readdirPlusEntries } from './protocol.ts';
 

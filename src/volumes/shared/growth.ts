@@ -5,7 +5,7 @@
  * Read next: src/volumes/process/process.ts (the caller), src/volumes/process/devices/device.ts.
  */
 import { backoffMs } from '#src/base/backoff.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 

@@ -6,7 +6,7 @@
  * A file server runs in a separate process (`kontiki volumes --home`), because reading the file system blocks on the
  * volume's data, which this process serves.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import {
@@ -218,7 +218,11 @@ export class FileServerProcesses {
       this.#staging.delete(id);
     }
     if (this.#mounts.isStopped())
-      throw new Fault('VOLUME_LATE', `the files of ${id} are not served: the volume process is stopping`, 'later');
+      throw new KontikiError(
+        'VOLUME_LATE',
+        `the files of ${id} are not served: the volume process is stopping`,
+        'later',
+      );
     const mounted = this.#mountedBefore.get(id) ?? this.#machine.random.uuid();
     // Until the process runs, only this entry tells a successor, or `diskEnded`, that the file system is mounted.
     this.#mountedBefore.set(id, mounted);
@@ -236,7 +240,7 @@ export class FileServerProcesses {
     const running: RunningHome = { path, child, mounted, clients: new Map() };
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const fail = (why: string): void =>
-      reject(new Fault('VOLUME_COMMAND', `the files of ${id} are not served: ${why}`, 'later'));
+      reject(new KontikiError('VOLUME_COMMAND', `the files of ${id} are not served: ${why}`, 'later'));
     const late = this.#clock.after(START_MS, () => fail('its process did not start in time'));
     let isGivenUp = false;
     void child.exited.then((reason) => {

@@ -4,7 +4,7 @@
  * A request that changes something waits until the other machines have released their leases (leases.ts). A change of
  * names or attributes is answered when it is durable. Content becomes durable when its file is closed.
  */
-import { assert, AssertionFailure } from '#src/base/fault.ts';
+import { assert, AssertionFailure } from '#src/base/errors.ts';
 import type { FileServerGrace } from './home-grace.ts';
 import type { FileServerResponder, RequestOutcome } from './home-responder.ts';
 import type { FileLeaseTable } from './leases.ts';

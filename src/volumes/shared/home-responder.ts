@@ -2,7 +2,7 @@
  * Sends a file server's responses. It keeps those that a retry needs, and grants the leases that let a machine cache them.
  * Pure.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { FileLeaseTable } from './leases.ts';
 import { filesFoundInResponse, fuseResponseForRetry, isNonIdempotentFuseOp } from './operations.ts';
 import type { FileServerFiles } from './ports.ts';

@@ -11,7 +11,7 @@
  * Otherwise a reader would miss an acknowledged write. If the machine was unresponsive for too long, its writes may
  * arrive after those of others, and are then rejected.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { evictOldestEntries } from './cache.ts';
 import { SHARED_VOLUME_LIMITS } from './limits.ts';
 import { SHARED_VOLUME_CACHE_LEASE_MS } from './protocol.ts';

@@ -3,7 +3,7 @@
  * and flock(2).
  * Pure: waiters are notified through `granted`.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 
 /** The range end that means "to the end of the file", however long it becomes. */
 export const LOCK_END_OF_FILE = Infinity;

@@ -2,7 +2,7 @@
  * The requests of a shared volume's mount that the file server has not answered yet, with the counters that the mount
  * uses to limit them.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { fuseOpMayDeleteFile } from './operations.ts';
 import { FUSE_OP, REQUEST_SLOT_OFFSET } from './protocol.ts';
 

@@ -1,7 +1,7 @@
 /**
  * A file server's session for one machine's mount: its open files, and as much of its requests as retries need. Pure.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { SharedFileLock } from './locks.ts';
 import { FUSE_OP, type SharedMountHello } from './protocol.ts';
 

@@ -8,7 +8,7 @@
  * Read next: home-processes.ts (the file servers on this node), protocol.ts (the messages), home.ts with leases.ts and
  * files.ts, mount.ts with cache.ts; src/volumes/process/process.ts (the caller).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { StagedVolume } from '#src/volumes/process/mounts/mounts.ts';
@@ -160,7 +160,7 @@ export class SharedVolumeManager {
     }
     for (const until = this.#clock.monotonicMs() + STAGE_MS; !used.mount.hasHome; await pause(this.#clock, 20))
       if (this.#clock.monotonicMs() > until || signal?.aborted === true)
-        throw new Fault(
+        throw new KontikiError(
           'VOLUME_LATE',
           `no node serves the files of ${id} yet; its last home was ${used.home}`,
           'later',
@@ -173,7 +173,7 @@ export class SharedVolumeManager {
   async publish(id: string, path: string, isReadOnly: boolean): Promise<void> {
     const staged = this.#mounts.of(id);
     if (staged === undefined || !this.#used.has(id))
-      throw new Fault('VOLUME_UNSTAGED', `the volume ${id} is not staged on this node`, 'later');
+      throw new KontikiError('VOLUME_UNSTAGED', `the volume ${id} is not staged on this node`, 'later');
     await this.#machine.bind(staged.path, path, isReadOnly);
     const others = staged.published.filter((other) => other.path !== path);
     await this.#mounts.set({ ...staged, published: [...others, { path, isReadOnly }] });

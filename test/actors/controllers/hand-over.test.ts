@@ -9,7 +9,7 @@ import { createControllers } from '#actors/controllers/controllers.ts';
 import { PODS, REPLICA_SETS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 
@@ -88,7 +88,7 @@ for (const [what, becomes] of [
       if (isUnheard && isOfPods) {
         isUnheard = false;
         late = transactions;
-        throw new Fault('REPLICA_OUTCOME_UNKNOWN', 'the write may or may not happen', 'later');
+        throw new KontikiError('REPLICA_OUTCOME_UNKNOWN', 'the write may or may not happen', 'later');
       }
       // If the write with the unknown outcome commits after all, it precedes this write in the log.
       if (isOfPods && becomes && late !== undefined) replica.apply(late);
@@ -118,7 +118,7 @@ test('a Pod creation with an unknown outcome does not block later creations once
     );
     if (!isUnheard || !isOfPods) return results;
     isUnheard = false;
-    throw new Fault('REPLICA_OUTCOME_UNKNOWN', 'the write may or may not happen', 'later');
+    throw new KontikiError('REPLICA_OUTCOME_UNKNOWN', 'the write may or may not happen', 'later');
   };
   await run(admin.create(REPLICA_SETS, replicaSet(20)));
   await pass(10_000);

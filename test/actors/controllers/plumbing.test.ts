@@ -15,7 +15,7 @@ import { createEventRecorder, EVENT_FLUSH_MS, EVENT_RATE_LIMIT_BURST } from '#sr
 import { createInformer, INFORMER_RETRY_MIN_MS } from '#src/client/informer.ts';
 import { IndexedObjectCache, LABEL_INDICES_MAX } from '#src/client/object-copy.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import { busyClock } from '#test/support/busy-clock.ts';
 import { objectsFixture, type ObjectsFixture } from '#test/support/objects-fixture.ts';
@@ -182,7 +182,7 @@ test('an informer that waited a long time for a leader syncs within seconds of a
   const f = await fixture((client) => ({
     ...client,
     list: async (...args) => {
-      if (!hasLeader) throw new Fault('REPLICA_NO_LEADER', 'nobody leads', 'later');
+      if (!hasLeader) throw new KontikiError('REPLICA_NO_LEADER', 'nobody leads', 'later');
       return (await client.list(...args)) as never;
     },
   }));

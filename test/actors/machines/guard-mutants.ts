@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { type AnyNode, parse } from 'acorn';
 import { full, simple } from 'acorn-walk';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { diffOf, type Edit, edited, mistakesIn } from '#test/scripts/mutate/mistakes.ts';
 
 /**

@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { EVENTS, NODES, PODS } from '#src/api/resources.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { schedulerLab } from '#test/support/scheduler-lab.ts';
@@ -199,7 +199,7 @@ for (const [when, happensMs] of Object.entries({ already: 0, later: 700, never: 
           doubts += 1;
           if (happensMs === 0) await client.batch(writes, options);
           else if (happensMs !== undefined) clock.after(happensMs, () => void client.batch(writes, options));
-          throw new Fault('REPLICA_OUTCOME_UNKNOWN', 'planted', 'later');
+          throw new KontikiError('REPLICA_OUTCOME_UNKNOWN', 'planted', 'later');
         },
       }),
     });
@@ -221,7 +221,7 @@ test("while the outcome of one Pod's binding is unknown, other Pods are schedule
       ...client,
       async batch(writes, options) {
         const isFirst = writes.some((write) => write.verb === 'bind' && write.name === 'first');
-        if (isUnknown && isFirst) throw new Fault('REPLICA_OUTCOME_UNKNOWN', 'planted', 'later');
+        if (isUnknown && isFirst) throw new KontikiError('REPLICA_OUTCOME_UNKNOWN', 'planted', 'later');
         return await client.batch(writes, options);
       },
     }),

@@ -8,7 +8,7 @@ import { createAcme } from '#src/drivers/acme/acme.ts';
 import { createRenewalInfoReader } from '#src/drivers/acme/renewal.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { eventually } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { pebblePath, startPebble } from '#test/support/pebble.ts';
@@ -78,7 +78,7 @@ withPebble("ACME: the authority's reason for rejecting a host name is reported",
   t.is(problems[0]?.host, 'shop.lost');
   t.regex(problems[0]?.message ?? '', /shop\.lost/);
   const refused = await t.throwsAsync(account.order(['no name']));
-  t.true(isFault(refused, 'ACME_REFUSED'), refused.message);
+  t.true(isKontikiError(refused, 'ACME_REFUSED'), refused.message);
 });
 
 withPebble(
@@ -100,7 +100,7 @@ withPebble(
     ];
     for (const [other, message] of cases) {
       const error = await t.throwsAsync(createAcme(createHttp()).open({ ...settings, ...other }), { message });
-      t.true(isFault(error, 'ACME_UNREACHABLE'), error.message);
+      t.true(isKontikiError(error, 'ACME_UNREACHABLE'), error.message);
       t.is(acmeRetryAfterMs(error), /noon/.test(error.message) ? 90_000 : 0);
     }
   },
@@ -117,7 +117,7 @@ withPebble(
     const settings = { directory, authorityPem, accountKeyPem: privateKeyPem };
     const acme = createAcme(createHttp());
     const refused = await t.throwsAsync(acme.open(settings));
-    t.true(isFault(refused, 'ACME_REFUSED'), refused.message);
+    t.true(isKontikiError(refused, 'ACME_REFUSED'), refused.message);
     const account = await acme.open({ ...settings, externalAccount: { id: 'customer', key } });
     t.is((await account.order(['shop.example'])).challenges.length, 1);
     t.is(await account.renewal?.(EXAMPLE), undefined, 'this authority says nothing about renewals');

@@ -18,7 +18,7 @@ import { createLog } from '#src/drivers/log/log.ts';
 import { buildHostsFile, buildResolvConf } from '#src/drivers/engines/pod-files.ts';
 import { createVolumeFiles } from '#src/drivers/volumes/volumes.ts';
 import type { VolumeFile } from '#src/base/ports/volumes.ts';
-import type { Fault } from '#src/base/fault.ts';
+import type { KontikiError } from '#src/base/errors.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 
@@ -148,7 +148,7 @@ test('exactly one of many concurrent attempts locks a free data directory, and u
 test('the lock holder is notified when its data directory is removed, and a later unlock succeeds', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-lock-'));
   const disk = createDisk(root);
-  const lost = Promise.withResolvers<Fault>();
+  const lost = Promise.withResolvers<KontikiError>();
   await disk.lock(lost.resolve);
   await rm(root, { recursive: true });
   // The lock's own timer does not keep the process alive.
@@ -164,7 +164,7 @@ test('the lock holder is notified when another process has re-created the lock u
   const root = await mkdtemp(join(tmpdir(), 'kontiki-lock-'));
   t.teardown(() => rm(root, { recursive: true }));
   const disk = createDisk(root);
-  const lost = Promise.withResolvers<Fault>();
+  const lost = Promise.withResolvers<KontikiError>();
   await disk.lock(lost.resolve);
   const [lock = ''] = (await readdir(join(root, 'lock'))).filter((name) => /^\d+$/.test(name));
   await rm(join(root, 'lock'), { recursive: true });

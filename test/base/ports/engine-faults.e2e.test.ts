@@ -1,6 +1,6 @@
 /**
  * Interrupts each call and each stream of each real container engine at every point. The caller must get its result or
- * a Fault, the next attempt must work, and no error may escape to the process, where it would stop the node. `npm run
+ * a KontikiError, the next attempt must work, and no error may escape to the process, where it would stop the node. `npm run
  * test:long` also interrupts the start and the removal of a Pod.
  */
 import { once } from 'node:events';
@@ -9,7 +9,7 @@ import { type AddressInfo, connect, createServer, type NetConnectOpts, type Serv
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { ExecSession } from '#src/base/ports/runtime.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { connectCri, type CriEngine } from '#src/drivers/cri/client.ts';
@@ -120,7 +120,7 @@ async function cutEverywhere(t: ExecutionContext, runtime: ContainerEngine, cutt
         hasCut = cutter.disarm();
         const error: unknown = outcome.status === 'rejected' ? outcome.reason : undefined;
         t.true(
-          error === undefined || (hasCut && isFault(error)),
+          error === undefined || (hasCut && isKontikiError(error)),
           `${name}, exchange ${nth}, ${point}: ${String(error)}`,
         );
         if (name === 'life') await removeSandboxes(sandboxId);
@@ -168,7 +168,7 @@ needs('root, containerd and a static busybox', hasContainerd(), { serial: true }
     const call = async (...request: Parameters<CriEngine['call']>): Promise<object> => {
       const point = cutter.next();
       const answer = point === 'before the request' ? {} : await real.call<{ url?: string }>(...request);
-      if (point !== undefined) throw new Fault('RUNTIME_UNAVAILABLE', 'the connection was cut', 'later');
+      if (point !== undefined) throw new KontikiError('RUNTIME_UNAVAILABLE', 'the connection was cut', 'later');
       if (answer.url === undefined) return answer;
       const { port, pathname } = new URL(answer.url);
       streamPort = Number(port);

@@ -13,7 +13,7 @@ import test from 'ava';
 import type { ContainerInspectInfo, HostConfig } from 'dockerode';
 import {
   connectDockerEngine,
-  dockerEngineFault,
+  dockerEngineError,
   pingDockerEngine,
   type DockerEngine,
 } from '#src/drivers/docker/engine.ts';
@@ -311,8 +311,8 @@ for (const [what, error, code, words] of [
   ['not found', { statusCode: 404, json: { message: 'No such container' } }, 'RUNTIME_NOT_FOUND', /No such container/],
   ['refused', { statusCode: 400, json: { message: 'invalid mount' } }, 'RUNTIME_REFUSED', /^x: invalid mount$/],
 ] as [string, object, string, RegExp][]) {
-  test(`docker: dockerEngineFault returns ${code} for the engine error: ${what}`, (t) => {
-    const fault = dockerEngineFault(engine, Object.assign(new Error('?'), error), 'x');
+  test(`docker: dockerEngineError returns ${code} for the engine error: ${what}`, (t) => {
+    const fault = dockerEngineError(engine, Object.assign(new Error('?'), error), 'x');
     t.is(fault.code, code);
     t.regex(fault.message, words);
   });

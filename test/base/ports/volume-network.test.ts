@@ -3,7 +3,7 @@
  * failures.test.ts.
  */
 import test from 'ava';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { VolumeConnection, VolumeContentHandler, VolumePeerIdentity } from '#src/base/ports/volume-network.ts';
 import { collect, realPair, simulatedPair } from './volume-networks.ts';
 
@@ -61,12 +61,12 @@ for (const [side, makePair] of [
     t.false(wasOpened);
   });
 
-  test(`${side} volume network: a volume content request yields the data chunks, and then the result or the Fault`, async (t) => {
+  test(`${side} volume network: a volume content request yields the data chunks, and then the result or the KontikiError`, async (t) => {
     const pair = await makePair(t);
     const piece = { offset: 4096, bytes: Buffer.alloc(4096, 7) };
     const answerer: VolumeContentHandler = async function* (request) {
       yield await Promise.resolve(piece);
-      if ('shallFail' in request) throw new Fault('VOLUME_FULL', 'the disk is full', 'later');
+      if ('shallFail' in request) throw new KontikiError('VOLUME_FULL', 'the disk is full', 'later');
       return { request };
     };
     const to = pair.destination((await pair.listen({ answererFor: () => answerer })).port);

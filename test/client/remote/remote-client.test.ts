@@ -7,7 +7,7 @@ import { createRemoteClient, type RemoteApiRequest } from '#src/client/remote/re
 import { createOfflineCachingClient, type OfflineListStorage } from '#src/client/remote/offline-cache.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 const identity = { user: 'system:node:a1', groups: ['system:nodes'] };
 const object = (name: string, resourceVersion = '7'): KubeObject => ({
@@ -90,7 +90,7 @@ test('while no server responds, the remote client lists the objects that its pre
     ask: () =>
       isThere
         ? Promise.resolve(answer(200, JSON.stringify(list)))
-        : Promise.reject(new Fault('AGENT_NO_SERVER', 'no server answers', 'later')),
+        : Promise.reject(new KontikiError('AGENT_NO_SERVER', 'no server answers', 'later')),
   });
   const clock = createSimWorld().clock();
   const before = createOfflineCachingClient(client, { store, clock });
@@ -119,7 +119,7 @@ test('the remote client saves watch changes to its list on disk, so they survive
     ask: ({ url }) =>
       url.includes('watch=true')
         ? Promise.resolve(answer(200, event))
-        : Promise.reject(new Fault('AGENT_NO_SERVER', 'no server answers', 'later')),
+        : Promise.reject(new KontikiError('AGENT_NO_SERVER', 'no server answers', 'later')),
   });
   const remembered = createOfflineCachingClient(client, { store, clock: createSimWorld().clock() });
   t.is((await remembered.client.list(PODS)).items.length, 2);

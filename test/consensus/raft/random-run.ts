@@ -5,7 +5,7 @@
 import { configurationMembers, decodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { Raft, RaftMutation } from '#src/consensus/raft/raft.ts';
 import type { ConfigurationChange, NodeId, RaftConfiguration, RaftRole } from '#src/consensus/raft/types.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { Member } from './member.ts';
 import { Network } from './network.ts';
 
@@ -312,7 +312,7 @@ class RandomRun {
       this.#mark(change.type);
       if ('id' in change && change.id === leader.id) this.#mark(`${change.type} the leader`);
     } catch (error) {
-      if (!isFault(error, 'RAFT_BAD_CHANGE')) throw error;
+      if (!isKontikiError(error, 'RAFT_BAD_CHANGE')) throw error;
     }
   }
 

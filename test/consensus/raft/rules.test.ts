@@ -4,7 +4,7 @@
 import test from 'ava';
 import { checkedRules } from '#src/consensus/raft/rule-answers.ts';
 import { TODAYS_RULES, type Member, type RaftRules } from '#src/consensus/raft/rules.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { core, leader } from './core.ts';
 
 const member = { id: 'n3' } as Member;
@@ -35,7 +35,7 @@ for (const name of Object.keys(TODAYS_RULES) as (keyof RaftRules)[])
     const values = name === 'lostLinkWait' ? WRONG : [...WRONG, [undefined, 'undefined'] as const];
     for (const [value, words] of values) {
       const error = t.throws(() => ask(name, value));
-      t.true(isFault(error, 'RAFT_RULE'));
+      t.true(isKontikiError(error, 'RAFT_RULE'));
       t.true(error?.message.startsWith(`n3: the rule ${name} gave ${words}; it must give `), error?.message);
     }
   });

@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
-import type { Fault } from '#src/base/fault.ts';
+import type { KontikiError } from '#src/base/errors.ts';
 import { writeWalMarker } from '#src/consensus/wal/marker-files.ts';
 import { STATE_RESYNC_RPC } from '#src/consensus/replica/state/refill.ts';
 import { Cluster, put } from './cluster.ts';
@@ -111,7 +111,7 @@ test('a diverged member serves no reads while its state is replaced, and its wat
   const [odd] = await cluster.followers();
   const { store } = odd!.replica;
   const watch = store.watch({ from: 'still', to: 'stilm', afterRevision: store.revision, queueBytesMax: 1024 });
-  const watched = watch.next().catch((error: Fault) => error.code);
+  const watched = watch.next().catch((error: KontikiError) => error.code);
   store.corrupt('still');
   keepBusy(cluster, 8000);
   await cluster.until(() => odd!.replica.members.status().diverged);

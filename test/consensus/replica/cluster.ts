@@ -16,7 +16,7 @@ import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/sim/clock
 import { createSimDisk, type SimDisk, type SimDiskMedium } from '#src/sim/disk.ts';
 import { createSimLog, type SimLog } from '#src/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { decodePeerFrame, encodeWireFrame } from '#src/consensus/wire/frames.ts';
 import { drained, nativeSha256 } from '#test/support/virtual.ts';
@@ -30,7 +30,7 @@ export type Member = {
   log: SimLog;
   replica: Replica;
   net: FakePeers;
-  fatal: Fault | undefined;
+  fatal: KontikiError | undefined;
 };
 
 /** The fake Peers port of one node, with messages, requests and streams. Either direction of a link can be cut. */
@@ -63,10 +63,10 @@ class FakePeers implements Peers {
 
   request(to: NodeId, method: string, payload: unknown, { timeoutMs }: { timeoutMs: number }): Promise<unknown> {
     if (!this.#network.linked(this.self, to))
-      return Promise.reject(new Fault('WIRE_UNREACHABLE', `no link to ${to}`, 'later'));
+      return Promise.reject(new KontikiError('WIRE_UNREACHABLE', `no link to ${to}`, 'later'));
     const frame = new Uint8Array(encodeWireFrame([['m', method, payload]]));
     return new Promise((resolve, reject) => {
-      this.#network.world.after(timeoutMs, () => reject(new Fault('WIRE_TIMEOUT', `${to} is silent`, 'later')));
+      this.#network.world.after(timeoutMs, () => reject(new KontikiError('WIRE_TIMEOUT', `${to} is silent`, 'later')));
       this.#network.deliver(this.self, to, (peers) => {
         const handler = peers.requests.get(method);
         if (handler === undefined) return;
@@ -85,7 +85,7 @@ class FakePeers implements Peers {
 
   openStream(to: NodeId, method: string, header: unknown): Promise<ByteStream> {
     if (!this.#network.linked(this.self, to))
-      return Promise.reject(new Fault('WIRE_UNREACHABLE', `no link to ${to}`, 'later'));
+      return Promise.reject(new KontikiError('WIRE_UNREACHABLE', `no link to ${to}`, 'later'));
     const near = new FakeStream();
     const far = new FakeStream();
     near.other = far;
@@ -145,10 +145,10 @@ class FakeStream implements ByteStream {
   readonly #writing = new Set<() => void>();
 
   write(chunk: Uint8Array): Promise<void> {
-    if (this.#dead !== undefined) return Promise.reject(new Fault('WIRE_LOST', this.#dead, 'later'));
+    if (this.#dead !== undefined) return Promise.reject(new KontikiError('WIRE_LOST', this.#dead, 'later'));
     const copy = chunk.slice();
     return new Promise((resolve, reject) => {
-      const lose = (): void => reject(new Fault('WIRE_LOST', 'the link was lost', 'later'));
+      const lose = (): void => reject(new KontikiError('WIRE_LOST', 'the link was lost', 'later'));
       this.#writing.add(lose);
       this.pass(() => {
         this.#writing.delete(lose);
@@ -172,7 +172,7 @@ class FakeStream implements ByteStream {
     for (;;) {
       const chunk = this.#chunks.shift();
       if (chunk !== undefined) return chunk;
-      if (this.#dead !== undefined) throw new Fault('WIRE_CANCELLED', this.#dead, 'later');
+      if (this.#dead !== undefined) throw new KontikiError('WIRE_CANCELLED', this.#dead, 'later');
       if (this.#ended) return undefined;
       await new Promise<void>((resolve) => (this.#wake = resolve));
     }
@@ -302,7 +302,7 @@ export class Cluster {
     this.network.peers.set(id, net);
     const addresses = Object.fromEntries(this.#voters.map((voter) => [voter, `${voter}:1`]));
     const release = this.releases.get(id);
-    const member = { id, clock, disk, log, net, fatal: undefined as Fault | undefined };
+    const member = { id, clock, disk, log, net, fatal: undefined as KontikiError | undefined };
     const creating = createReplica({
       ports: { clock, disk, log, random: createSimRandom(prng) },
       directory: 'raft',
@@ -360,7 +360,11 @@ export class Cluster {
     await drained();
     while (!holds()) {
       if (this.world.nowMs() > end || !this.world.runNext())
-        throw new Fault('CLUSTER_STUCK', `not true after ${withinMs} ms: ${holds.toString()}\n${this.tell()}`, 'never');
+        throw new KontikiError(
+          'CLUSTER_STUCK',
+          `not true after ${withinMs} ms: ${holds.toString()}\n${this.tell()}`,
+          'never',
+        );
       await drained();
     }
   }

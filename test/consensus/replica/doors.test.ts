@@ -10,7 +10,7 @@ import { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
 import { PROPOSAL_QUEUE_CALLS_MAX } from '#src/consensus/replica/settings.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { encodeStoreCommand, joinBatchItems } from '#src/consensus/store/codec.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { createStore } from '#src/consensus/store/store.ts';
@@ -118,11 +118,11 @@ test('a proposal that misses its deadline reports whether the write may still be
   const { world, proposals, here, open } = writer();
   await open();
   for (const code of ['REPLICA_NOT_LEADER', 'REPLICA_OVERLOADED', 'REPLICA_MESSAGE', 'WIRE_UNREACHABLE']) {
-    here.answer = () => Promise.reject(new Fault(code, 'certainly not', 'elsewhere'));
+    here.answer = () => Promise.reject(new KontikiError(code, 'certainly not', 'elsewhere'));
     const refused = settle(world, proposals.propose([put('a')], { deadlineMs: 200 }));
     await t.throwsAsync(refused, { code: 'REPLICA_NO_LEADER' }, code);
   }
-  here.answer = () => Promise.reject(new Fault('WIRE_LOST', 'the link closed', 'later'));
+  here.answer = () => Promise.reject(new KontikiError('WIRE_LOST', 'the link closed', 'later'));
   await t.throwsAsync(settle(world, proposals.propose([put('a')], { deadlineMs: 200 })), {
     code: 'REPLICA_OUTCOME_UNKNOWN',
   });
@@ -163,9 +163,9 @@ test('a proposal that is too large or overflows the queue is rejected', async (t
   await t.throwsAsync(() => proposals.propose(big, { deadlineMs: 10 }), { code: 'REPLICA_TOO_LARGE' });
   const many = Array.from({ length: PROPOSAL_QUEUE_CALLS_MAX }, () => proposals.propose([], { deadlineMs: 10 }));
   await t.throwsAsync(() => proposals.propose([], { deadlineMs: 10 }), { code: 'REPLICA_OVERLOADED' });
-  proposals.stop(new Fault('REPLICA_STOPPED', 'this replica stopped', 'elsewhere'));
+  proposals.stop(new KontikiError('REPLICA_STOPPED', 'this replica stopped', 'elsewhere'));
   const ended = await Promise.allSettled(many);
-  t.true(ended.every((one) => one.status === 'rejected' && (one.reason as Fault).code === 'REPLICA_STOPPED'));
+  t.true(ended.every((one) => one.status === 'rejected' && (one.reason as KontikiError).code === 'REPLICA_STOPPED'));
 });
 
 test('A3.5: linearizable reads share ReadIndex rounds that start after they arrive, and wait until the index is applied', async (t) => {
@@ -199,7 +199,7 @@ test('A3.5: linearizable reads share ReadIndex rounds that start after they arri
   const ask = (name: string) =>
     reads.confirm({ type: 'linearizable' }, { deadlineMs: 100 }).then(
       () => done.push(name),
-      (fault: Fault) => done.push(`${name} ${fault.code}`),
+      (fault: KontikiError) => done.push(`${name} ${fault.code}`),
     );
   void ask('a');
   void ask('b');

@@ -2,7 +2,7 @@ import test from 'ava';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { createPrng } from '#src/sim/random.ts';
-import { isFault, type Fault } from '#src/base/fault.ts';
+import { isKontikiError, type KontikiError } from '#src/base/errors.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { drained } from '#test/support/virtual.ts';
 import { Cluster } from './cluster.ts';
@@ -61,7 +61,7 @@ async function simulate(seed: number, mutations: ReplicaPlantedBug[] = []): Prom
         acknowledged.set(key, result.revisions[0]!);
         newest = Math.max(newest, result.revisions[0]!);
       },
-      (fault: Fault) => {
+      (fault: KontikiError) => {
         if (!(fault.code ?? '').startsWith('REPLICA_')) wrong.push(`${key}: ${fault.message}`);
       },
     );
@@ -146,7 +146,7 @@ for (const mutation of isLong ? (['no-dedup', 'ack-before-sync'] as const) : [])
       const wrong = await simulate(seed, [mutation]).then(
         (findings) => findings.wrong,
         (error: unknown) => {
-          if (!isFault(error, 'CLUSTER_STUCK')) throw error;
+          if (!isKontikiError(error, 'CLUSTER_STUCK')) throw error;
           return [error.message];
         },
       );

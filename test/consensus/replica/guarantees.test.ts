@@ -8,7 +8,7 @@ import { createSimDisk } from '#src/sim/disk.ts';
 import { createSimLog } from '#src/sim/log.ts';
 import { createPrng } from '#src/sim/random.ts';
 import type { StoreEvent } from '#src/base/store/command.ts';
-import type { Fault } from '#src/base/fault.ts';
+import type { KontikiError } from '#src/base/errors.ts';
 import { Cluster, put } from './cluster.ts';
 import type { Member } from './cluster.ts';
 
@@ -151,7 +151,7 @@ async function readAtOldLeader(mutations: ReplicaPlantedBug[]): Promise<number |
   const read = old.replica.reads.confirm({ type: 'linearizable' }, { deadlineMs: 500 });
   return cluster.settle(read).then(
     (view) => view.revision,
-    (fault: Fault) => fault.code,
+    (fault: KontikiError) => fault.code,
   );
 }
 
@@ -171,7 +171,7 @@ async function changeLost(mutations: ReplicaPlantedBug[]): Promise<string> {
   cluster.isolate(old.id);
   const change = old.replica.members.addLearner('n9', 'n9:1').then(
     () => 'done',
-    (fault: Fault) => fault.code,
+    (fault: KontikiError) => fault.code,
   );
   await cluster.until(() =>
     [...cluster.members.values()].some((one) => one !== old && one.replica.members.status().role === 'leader'),

@@ -6,7 +6,7 @@ import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { partsOf } from './parts.ts';
 
@@ -65,7 +65,7 @@ function ofLeader(progress: ReplicaStatus['progress'] = {}) {
     consensus: {
       drive: <T>(act: (raft: Raft) => T) => act(core as unknown as Raft),
       proposeChange: () => ({ index: 9, term: now.term }),
-      notLeader: () => new Fault('REPLICA_NOT_LEADER', 'n2 leads', 'elsewhere'),
+      notLeader: () => new KontikiError('REPLICA_NOT_LEADER', 'n2 leads', 'elsewhere'),
     },
   };
   const parts = partsOf(given);

@@ -4,7 +4,7 @@ import test from 'ava';
 import { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
 import { READ_INDEX_ROUNDS_MAX, REPLICA_RETRY_DELAY_MS } from '#src/consensus/replica/settings.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { Cluster } from './cluster.ts';
@@ -34,7 +34,7 @@ function silent() {
 test('a pending read and a later read both fail with REPLICA_STOPPED when the replica stops', async (t) => {
   const { world, reads } = silent();
   const waiting = reads.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
-  reads.stop(new Fault('REPLICA_STOPPED', 'this replica stopped', 'elsewhere'));
+  reads.stop(new KontikiError('REPLICA_STOPPED', 'this replica stopped', 'elsewhere'));
   await t.throwsAsync(settle(world, waiting), { code: 'REPLICA_STOPPED' });
   await t.throwsAsync(reads.confirm({ type: 'linearizable' }, { deadlineMs: 1000 }), { code: 'REPLICA_STOPPED' });
 });
@@ -50,7 +50,7 @@ test('at most READ_INDEX_ROUNDS_MAX ReadIndex rounds are in flight, however many
 
 test('a failed ReadIndex round is retried automatically', async (t) => {
   const { world, route, reads } = silent();
-  route.readIndex = () => Promise.reject(new Fault('REPLICA_NO_LEADER', 'nobody leads', 'later'));
+  route.readIndex = () => Promise.reject(new KontikiError('REPLICA_NO_LEADER', 'nobody leads', 'later'));
   const waiting = reads.confirm({ type: 'linearizable' }, { deadlineMs: 5000 });
   await runFor(world, 1);
   route.readIndex = () => Promise.resolve(1);
@@ -67,7 +67,7 @@ test('a ReadIndex round that a leader change aborted is retried with the new lea
   await runFor(world, 1);
   const began = world.nowMs();
   route.readIndex = () => Promise.resolve(1);
-  asked.reject(new Fault('REPLICA_NO_LEADER', 'the leader changed', 'later'));
+  asked.reject(new KontikiError('REPLICA_NO_LEADER', 'the leader changed', 'later'));
   reads.leaderChanged();
   t.truthy(await settle(world, waiting));
   t.is(world.nowMs(), began);

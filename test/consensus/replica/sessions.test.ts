@@ -4,7 +4,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { ProposalMessage } from '#src/consensus/replica/message-validation.ts';
 import { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
 import type { BatchItemOutcome } from '#src/base/store/command.ts';
-import type { Fault } from '#src/base/fault.ts';
+import type { KontikiError } from '#src/base/errors.ts';
 import { drained } from '#test/support/virtual.ts';
 import { Cluster, put } from './cluster.ts';
 import { partsOf } from './parts.ts';
@@ -64,7 +64,7 @@ async function forgotten({ handedOver }: { handedOver: boolean }): Promise<{ sen
     await run();
   };
   let fault = '';
-  proposals.propose([put('a')], WAIT).catch((error: Fault) => (fault = error.code));
+  proposals.propose([put('a')], WAIT).catch((error: KontikiError) => (fault = error.code));
   await run();
   if (!handedOver) leader = undefined;
   await open();

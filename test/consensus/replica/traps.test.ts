@@ -4,7 +4,7 @@ import { validateRaftMessage } from '#src/consensus/replica/message-validation.t
 import { UNAPPLIED_BYTES_MAX } from '#src/consensus/replica/settings.ts';
 import { LeaderProposalBatcher } from '#src/consensus/replica/writes/leader-batch.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
-import type { Fault } from '#src/base/fault.ts';
+import type { KontikiError } from '#src/base/errors.ts';
 import { decodePeerFrame, encodeWireFrame } from '#src/consensus/wire/frames.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { partsOf } from './parts.ts';
@@ -18,7 +18,7 @@ test('A3.26: a leader that applies too slowly rejects proposals without logging 
   const offer = async (): Promise<string> => {
     const taken = batch.accept('n1', { items }).then(
       () => 'taken',
-      (error: unknown) => (error as Fault).code,
+      (error: unknown) => (error as KontikiError).code,
     );
     await runFor(world, 1);
     return await taken;

@@ -13,7 +13,7 @@ import {
 } from '#src/consensus/replica/settings.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
 import type { AppliedBatchItem } from '#src/consensus/store/store.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
@@ -45,7 +45,7 @@ async function open() {
       request: (_to, _method, message) => {
         sent.push(message as ProposalMessage);
         return leader.refuses
-          ? Promise.reject(new Fault('REPLICA_OVERLOADED', 'too much', 'later'))
+          ? Promise.reject(new KontikiError('REPLICA_OVERLOADED', 'too much', 'later'))
           : Promise.resolve();
       },
     },
@@ -175,7 +175,7 @@ test('a small write, such as a heartbeat, is accepted while large ones fill the 
   for (let bytes = 0; bytes < PROPOSAL_QUEUE_BYTES_MAX; bytes += large.length) ask(large).catch(() => undefined);
   await t.throwsAsync(ask(large), { code: 'REPLICA_OVERLOADED' });
   const small = ask(new Uint8Array(1000));
-  proposals.stop(new Fault('REPLICA_STOPPED', 'this replica stopped', 'elsewhere'));
+  proposals.stop(new KontikiError('REPLICA_STOPPED', 'this replica stopped', 'elsewhere'));
   await t.throwsAsync(small, { code: 'REPLICA_STOPPED' });
 });
 

@@ -7,7 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import { History } from '#test/support/wal-history.ts';
 import { createLab, readAll, walOptions, type Lab } from '#test/support/wal-lab.ts';
 import { runEvents } from '#test/support/virtual.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { openWal, type WalOptions } from '#src/consensus/wal/wal.ts';
 import { isLong } from '#test/sim/seeds.ts';
 
@@ -40,7 +40,7 @@ async function live(
     const snapshot = await again.wal.openSnapshot();
     if (snapshot !== undefined) await lab.run(readAll(snapshot.read()));
     void next.work(again.wal, callsMax).catch((error: unknown) => {
-      if (!isFault(error, 'WAL_CLOSED')) throw error;
+      if (!isKontikiError(error, 'WAL_CLOSED')) throw error;
     });
     await runEvents(lab.world, steps);
     if (closes) {

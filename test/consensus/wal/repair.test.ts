@@ -5,7 +5,7 @@
 import test from 'ava';
 import type { RaftConfiguration, RaftEntry } from '#src/consensus/raft/types.ts';
 import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createLab, entries, metaAt, type Lab } from '#test/support/wal-lab.ts';
 import { decodeWalRecord, encodeWalBatch, readWalRecordAt } from '#src/consensus/wal/format.ts';
 import type { WalOptions } from '#src/consensus/wal/wal.ts';
@@ -76,7 +76,9 @@ test('WAL repair still finishes if the damaged files it set aside were deleted t
   const { wal, recovered } = await lab.open(REPAIR);
   const sync = lab.disk.syncDirectory.bind(lab.disk);
   lab.disk.syncDirectory = (directory) =>
-    directory === 'wal/damaged' ? Promise.reject(new Fault('DISK_NOT_FOUND', 'removed', 'never')) : sync(directory);
+    directory === 'wal/damaged'
+      ? Promise.reject(new KontikiError('DISK_NOT_FOUND', 'removed', 'never'))
+      : sync(directory);
   await lab.run(wal.endRepair());
   const last = recovered.entries.at(-1)?.index ?? 0;
   await lab.run(wal.append({ entries: entries(last + 1, 9) }));
@@ -201,7 +203,7 @@ for (const places of [1, 2])
         lab.disk.flipBit(newest, sectors[prng.below(sectors.length)]! * 512 + prng.below(64), prng.below(8));
       lab.crash('process');
       const opened = await lab.open(REPAIR).catch((error: unknown) => {
-        t.regex((error as Fault).message, /cannot know how it voted/);
+        t.regex((error as KontikiError).message, /cannot know how it voted/);
       });
       if (opened) t.like(opened.recovered.hardState, vote, `seed ${seed}`);
       outcomes[opened ? 'opened' : 'refused'] += 1;

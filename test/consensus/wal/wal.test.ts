@@ -14,7 +14,7 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 
 import type { HardState } from '#src/consensus/raft/types.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { encodeWalBatch, readWalRecordAt, walSegmentCrcSeed } from '#src/consensus/wal/format.ts';
 import { createSimLog } from '#src/sim/log.ts';
 import { repairSnapshotFile, verifySnapshotFile, writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
@@ -460,7 +460,7 @@ test('on a full disk an append fails with DISK_FULL, earlier entries are kept, a
   t.deepEqual((await lab.open()).recovered.entries, entries(1, index + 1, { bytes: 700 }));
 });
 
-const noSpace = new Fault('DISK_FULL', 'no space left on this copy-on-write file system', 'later');
+const noSpace = new KontikiError('DISK_FULL', 'no space left on this copy-on-write file system', 'later');
 
 test('on a full copy-on-write file system, a failed segment creation leaks no open file and leaves no extra file', async (t) => {
   const lab = createLab();

@@ -7,7 +7,7 @@ import { createSimWorld, type SimWorld } from '#src/sim/clock.ts';
 import { createSimCrypto } from '#src/sim/crypto.ts';
 import { createSimNetwork, type SimNetwork } from '#src/sim/transport.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
@@ -75,7 +75,7 @@ test('a half-open stream connection is detected, its streams fail, and the next 
   for (const end of network.fabric.endsOf('b')) if (!before.has(end)) end.forget();
   const lost: unknown[] = [];
   for (const waiting of [first.read(), a.openStream('b', 'say', {})])
-    waiting.catch((error: unknown) => lost.push(isFault(error) ? error.code : error));
+    waiting.catch((error: unknown) => lost.push(isKontikiError(error) ? error.code : error));
   await runFor(world, 8000);
   t.true(isConnected(a), 'the link of messages is as it was');
   t.deepEqual(lost, ['WIRE_LOST', 'WIRE_LOST']);

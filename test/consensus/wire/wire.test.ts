@@ -13,7 +13,7 @@ import { createTransport } from '#src/drivers/transport.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { LinkTlsCredentials, TransportLink } from '#src/base/ports/transport.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { decodeBulkFrame, decodePeerFrame, encodeWireFrame } from '#src/consensus/wire/frames.ts';
 import { createWire, LINKS_PER_PEER_MAX, type Wire } from '#src/consensus/wire/wire.ts';
 import { busyClock } from '#test/support/busy-clock.ts';
@@ -88,7 +88,7 @@ test('the wire carries messages, requests with Faults, and streams with back-pre
   b.onMessage('raft', (from, message) => got.push([from, message]));
   for (const wire of [a, b]) {
     wire.onRequest('add', (_, payload) => Promise.resolve((payload as number[]).reduce((sum, n) => sum + n, 0)));
-    wire.onRequest('refuse', () => Promise.reject(new Fault('NOT_HERE', 'ask n9', 'elsewhere')));
+    wire.onRequest('refuse', () => Promise.reject(new KontikiError('NOT_HERE', 'ask n9', 'elsewhere')));
     wire.onStream('count', async (_from, header, stream) => {
       t.deepEqual(header, { unit: 'bytes' });
       let total = 0;
@@ -96,7 +96,7 @@ test('the wire carries messages, requests with Faults, and streams with back-pre
       await stream.write(new TextEncoder().encode(String(total)));
       stream.end();
     });
-    wire.onStream('never', () => Promise.reject(new Fault('NO_SUCH_POD', 'pod x is not here', 'never')));
+    wire.onStream('never', () => Promise.reject(new KontikiError('NO_SUCH_POD', 'pod x is not here', 'never')));
   }
   introduce(a, b);
   await until(() => connected(a, 'b') && connected(b, 'a'));
@@ -115,7 +115,7 @@ test('the wire carries messages, requests with Faults, and streams with back-pre
   ] as const) {
     t.is(await from.request(to, 'add', [1, 2, 3], { timeoutMs: PATIENCE_MS }), 6);
     const refusal = await t.throwsAsync(from.request(to, 'refuse', null, { timeoutMs: PATIENCE_MS }), {
-      instanceOf: Fault,
+      instanceOf: KontikiError,
     });
     t.like(refusal, { code: 'NOT_HERE', message: 'ask n9', retry: 'elsewhere' });
     const stream = await from.openStream(to, 'count', { unit: 'bytes' });
@@ -124,9 +124,11 @@ test('the wire carries messages, requests with Faults, and streams with back-pre
     stream.end();
     t.is(new TextDecoder().decode(await stream.read()), String(bytes));
     t.is(await stream.read(), undefined);
-    t.like(await t.throwsAsync(from.openStream(to, 'never', {}), { instanceOf: Fault }), { code: 'NO_SUCH_POD' });
+    t.like(await t.throwsAsync(from.openStream(to, 'never', {}), { instanceOf: KontikiError }), {
+      code: 'NO_SUCH_POD',
+    });
   }
-  t.like(await t.throwsAsync(a.request('z', 'add', [], { timeoutMs: 100 }), { instanceOf: Fault }), {
+  t.like(await t.throwsAsync(a.request('z', 'add', [], { timeoutMs: 100 }), { instanceOf: KontikiError }), {
     code: 'WIRE_UNREACHABLE',
   });
   await Promise.all([a.close(), b.close()]);
@@ -186,9 +188,9 @@ test('a client on the peer port can call only the methods registered for clients
   a.onMessage('raft', (from) => got.push(from));
   a.onRequest('secret', () => Promise.resolve('told'));
   a.onClientRequest('add', (name, payload) => Promise.resolve([name, ...(payload as number[])]));
-  a.onClientRequest('refuse', () => Promise.reject(new Fault('BUSY', 'later', 'later')));
+  a.onClientRequest('refuse', () => Promise.reject(new KontikiError('BUSY', 'later', 'later')));
   a.onClientRequest('throw', () => {
-    throw new Fault('CLIENT_MALFORMED', 'not like this', 'never');
+    throw new KontikiError('CLIENT_MALFORMED', 'not like this', 'never');
   });
   const identity = await identityOf('client:x', authority, [CLIENT_CERTIFICATE_ORGANIZATION]);
   const one = await client(a, identity);
@@ -198,24 +200,26 @@ test('a client on the peer port can call only the methods registered for clients
     ['refuse', 'BUSY'],
     ['throw', 'CLIENT_MALFORMED'],
   ] as const) {
-    t.like(await t.throwsAsync(one.request(method, null, PATIENCE_MS), { instanceOf: Fault }), { code });
+    t.like(await t.throwsAsync(one.request(method, null, PATIENCE_MS), { instanceOf: KontikiError }), { code });
   }
   t.deepEqual(a.states(), [], 'a client is no peer');
-  const waiting = one.request('add', [1], PATIENCE_MS).catch((error: Fault) => error.code);
+  const waiting = one.request('add', [1], PATIENCE_MS).catch((error: KontikiError) => error.code);
   one.close();
   t.is(await waiting, 'WIRE_LOST');
-  t.like(await t.throwsAsync(one.request('add', [1], PATIENCE_MS), { instanceOf: Fault }), {
+  t.like(await t.throwsAsync(one.request('add', [1], PATIENCE_MS), { instanceOf: KontikiError }), {
     code: 'WIRE_UNREACHABLE',
   });
 
   const foreign = await client(a, identity, 'c2');
-  t.like(await t.throwsAsync(foreign.request('add', [], PATIENCE_MS), { instanceOf: Fault }), { code: 'WIRE_LOST' });
+  t.like(await t.throwsAsync(foreign.request('add', [], PATIENCE_MS), { instanceOf: KontikiError }), {
+    code: 'WIRE_LOST',
+  });
   // A node that uses the client's certificate is treated as a client by the other side, and gains no access.
   const disguised = await node(t, 'b', { identity });
   a.setAddress('b', `127.0.0.1:${disguised.port}`);
   disguised.setAddress('a', `127.0.0.1:${a.port}`);
   disguised.send('a', 'raft', {});
-  const refused = await t.throwsAsync(disguised.openStream('a', 'any', {}), { instanceOf: Fault });
+  const refused = await t.throwsAsync(disguised.openStream('a', 'any', {}), { instanceOf: KontikiError });
   t.true(refused.code.startsWith('WIRE_'), refused.message);
   t.deepEqual(got, []);
   t.false(connected(a, 'b'));
@@ -233,7 +237,7 @@ test('a lost link fails pending requests, notifies disconnect listeners, and rec
   a.onDisconnect((name) => lost.push(name));
   const waiting = a.request('b', 'hang', null, { timeoutMs: 60_000 });
   await b.close();
-  t.like(await t.throwsAsync(waiting, { instanceOf: Fault }), { code: 'WIRE_LOST' });
+  t.like(await t.throwsAsync(waiting, { instanceOf: KontikiError }), { code: 'WIRE_LOST' });
   t.deepEqual(lost, ['b']);
   const [state] = a.states();
   t.false(state?.connected);
@@ -257,7 +261,7 @@ test('when a node becomes unresponsive, its streams fail with WIRE_LOST, whichev
   for (const wire of [a, b]) {
     wire.onStream('wait', async (_from, _header, stream) => {
       await stream.write(new Uint8Array(1));
-      await stream.read().catch((error: Fault) => ended.push(`${wire.self}: ${error.code}`));
+      await stream.read().catch((error: KontikiError) => ended.push(`${wire.self}: ${error.code}`));
     });
   }
   introduce(a, b);
@@ -302,7 +306,7 @@ test('a node of another cluster, an untrusted certificate and a second process w
 /** Nested lists in msgpackr's structured-clone encoding, where a list is encoded once and referenced twice. */
 const SHARED = [0x92, 0xd6, 0x69, 0, 0, 0, 1, 0x91, 0, 0x92, 0xd6, 0x70, 0, 0, 0, 1, 0xd6, 0x70, 0, 0, 0, 1];
 
-test('decoding a malformed frame throws a WIRE_FRAME Fault and never crashes', (t) => {
+test('decoding a malformed frame throws a WIRE_FRAME KontikiError and never crashes', (t) => {
   for (const bytes of [
     new Uint8Array(),
     new Uint8Array([0xc1]),

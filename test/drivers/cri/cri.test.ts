@@ -11,7 +11,7 @@ import { createCriRuntime } from '#src/drivers/cri/cri.ts';
 import { prepareCriEngine } from '#src/drivers/cri/prepare.ts';
 import { createCriLogRotation } from '#src/drivers/cri/log-rotation.ts';
 import { buildCriContainerConfig, buildCriSandboxConfig } from '#src/drivers/cri/specs.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { containerSpec, sandboxSpec } from '#test/base/ports/contracts/runtime.ts';
 
@@ -23,7 +23,7 @@ test('containerd: a sandbox left by a failed attempt is removed, so the next att
       const [holder] = there;
       if (holder !== undefined) {
         const why = `failed to reserve sandbox name "p_d_u_0": name "p_d_u_0" is reserved for "${holder}"`;
-        throw new Fault('RUNTIME_REFUSED', why, 'later');
+        throw new KontikiError('RUNTIME_REFUSED', why, 'later');
       }
       there.add('new');
       return { podSandboxId: 'new' };
@@ -56,7 +56,7 @@ test('containerd: removing a Pod deletes its files, even when the engine has los
   let isLost = false;
   const call = async (method: string): Promise<object> => {
     await Promise.resolve();
-    if (isLost) throw new Fault('RUNTIME_NOT_FOUND', 'no such sandbox', 'never');
+    if (isLost) throw new KontikiError('RUNTIME_NOT_FOUND', 'no such sandbox', 'never');
     const status = { id: 's', metadata: there, state: 0, createdAt: 1, labels: {}, annotations: {}, network: null };
     return method === 'PodSandboxStatus' ? { status, info: {} } : { podSandboxId: 's' };
   };
@@ -81,7 +81,11 @@ test('containerd: an unannounced sandbox image is provided when RunPodSandbox re
     await Promise.resolve();
     const isFirst = asked.filter((one) => one === 'RunPodSandbox').length === 1;
     if (method === 'RunPodSandbox' && isFirst)
-      throw new Fault('RUNTIME_REFUSED', 'failed to get sandbox image "r.example/pause:3": no such host', 'later');
+      throw new KontikiError(
+        'RUNTIME_REFUSED',
+        'failed to get sandbox image "r.example/pause:3": no such host',
+        'later',
+      );
     const image = { id: 'i', repoTags: ['r.example/pause:3'], repoDigests: [], uid: null, username: '' };
     const status = { id: 's', metadata: { uid: 'u', attempt: 0 }, state: 0, createdAt: 1, labels: {}, annotations: {} };
     if (method === 'ImageStatus') return { image, info: {} };

@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { commonVolumeMethods } from '#src/drivers/volumes/common-calls.ts';
 import { makeMountPoints } from '#src/drivers/volumes/mount-points.ts';
 import { findShareOnPath } from '#src/drivers/volumes/shares.ts';

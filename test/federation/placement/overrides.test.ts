@@ -3,7 +3,7 @@ import test from 'ava';
 import { applyImageOverride, type ImageOverrider } from '#src/federation/placement/image-overrider.ts';
 import type { OverridePolicyOverriders } from '#src/federation/placement/overriders.ts';
 import { applyOverridePolicies, type OverridePolicy } from '#src/federation/placement/overrides.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { member } from './members.ts';
 
 const web = {
@@ -112,6 +112,6 @@ test('the most specific OverridePolicy of the namespace wins, but only in its ta
 test('an override that cannot be applied fails with an error that names the policy, the overrider and the object', (t) => {
   const wrong = policy('p', { plaintext: [{ path: '/spec/none/x', operator: 'replace', value: 1 }] });
   const error = t.throws(() => applyOverridePolicies(web, [wrong], member('a')));
-  t.true(isFault(error) && error.code === 'FEDERATION_OVERRIDE');
+  t.true(isKontikiError(error) && error.code === 'FEDERATION_OVERRIDE');
   t.regex(error.message, /^OverridePolicy shop\/p, plaintext, cannot change Deployment web: /);
 });

@@ -11,7 +11,7 @@ import { createProcessVolumes } from '#src/drivers/process/volumes.ts';
 import { removeSecretTmpfs, secretFolderOf } from '#src/drivers/volumes/secret-memory.ts';
 import { listMountsBelow } from '#src/drivers/volumes/tmpfs.ts';
 import { mountVolumes, type VolumeSources } from '#src/kubelet/volumes/volumes.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { hasCapability } from '#test/support/privileges.ts';
 
 const POD: Pod = {
@@ -41,7 +41,7 @@ function folder(t: ExecutionContext): string {
 }
 
 /** Returns fake volume sources. If `fault` is given, every request fails with it. */
-const sources = (nowMs: number, fault?: Fault): VolumeSources => {
+const sources = (nowMs: number, fault?: KontikiError): VolumeSources => {
   const answer = async <T>(value: T): Promise<T> => {
     if (fault) throw fault;
     return value;
@@ -60,7 +60,7 @@ test('without a server, a restarted node mounts the volume files it already had,
   const before = await mountVolumes(createProcessVolumes(directory), POD, sources(0));
   t.deepEqual(before.failures, []);
 
-  const away = new Fault('AGENT_NO_SERVER', 'no server answers this agent', 'later');
+  const away = new KontikiError('AGENT_NO_SERVER', 'no server answers this agent', 'later');
   const early = await mountVolumes(createProcessVolumes(directory), POD, sources(END_MS - 1, away));
   t.deepEqual(early.failures, []);
   t.deepEqual(early.paths, before.paths);
@@ -73,7 +73,7 @@ test('without a server, a restarted node mounts the volume files it already had,
   const gone = await mountVolumes(
     createProcessVolumes(directory),
     POD,
-    sources(0, new Fault('X', 'not found', 'later')),
+    sources(0, new KontikiError('X', 'not found', 'later')),
   );
   t.is(gone.failures.length, 2, 'an answer counts');
 

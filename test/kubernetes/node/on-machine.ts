@@ -5,7 +5,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { connect } from '../connection.ts';
 import { compareStories } from './differences.ts';
 import { type NodeKind, type Places, startNode, startProgram } from './nodes.ts';

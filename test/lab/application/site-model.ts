@@ -5,7 +5,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { sumDurationMs } from '#src/base/durations.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { mergePatches } from '#src/lab/manifests/patches.ts';
 import { groupIntoWorkloads } from '#src/lab/manifests/workloads.ts';
 import type { ApplicationTestbed } from '#src/lab/application/testbed.ts';

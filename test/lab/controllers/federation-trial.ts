@@ -10,7 +10,7 @@ import { localClusterView } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { DEPLOYMENTS } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { runAsyncSimulation } from '#src/lab/real/simulation/event-loop.ts';
@@ -121,11 +121,11 @@ class World {
       certificateOf: (name) => this.#authorities.get(name)?.certificatePem,
       ask: async (name, path, body) => {
         const answer = this.#answers.get(`${name} ${path}`);
-        if (answer === undefined) throw new Fault('WIRE_UNREACHABLE', name, 'later');
+        if (answer === undefined) throw new KontikiError('WIRE_UNREACHABLE', name, 'later');
         return await answer(self, body);
       },
       onAsk: (path, answer) => void this.#answers.set(`${self} ${path}`, answer),
-      openStream: () => Promise.reject(new Fault('WIRE_REFUSED', 'this world has no streams', 'never')),
+      openStream: () => Promise.reject(new KontikiError('WIRE_REFUSED', 'this world has no streams', 'never')),
       onStream: () => undefined,
     };
   }
@@ -138,7 +138,7 @@ class World {
         const answered = await gate?.write({ verb: first?.type ?? '', resource: 'shared-state', name });
         const results = this.shared.commit(transactions);
         const fate = answered?.({ isApplied: results.some(({ ok }) => ok) });
-        if (fate === 'lose') throw new Fault('REPLICA_OUTCOME_UNKNOWN', 'the outcome is unknown', 'later');
+        if (fate === 'lose') throw new KontikiError('REPLICA_OUTCOME_UNKNOWN', 'the outcome is unknown', 'later');
         return fate === 'never' ? await new Promise(() => undefined) : results;
       },
     };
@@ -249,7 +249,7 @@ function storyOf(worldOf: () => World): ControllerScenario {
       const step = async (title: string, ...requests: (() => ReturnType<ApiOnlyCluster['send']>)[]): Promise<void> => {
         for (const request of requests) {
           const { code, body } = await request();
-          if (code >= 300) throw new Fault('LAB_STORY', `${title}: ${JSON.stringify(body)}`, 'never');
+          if (code >= 300) throw new KontikiError('LAB_STORY', `${title}: ${JSON.stringify(body)}`, 'never');
         }
         await scene.endStep(title);
       };

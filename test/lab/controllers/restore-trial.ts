@@ -9,7 +9,7 @@ import {
   planRestoreUndo,
   type PreparedRestore,
 } from '#src/backups/restore/restore.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import { runAsyncSimulation } from '#src/lab/real/simulation/event-loop.ts';
 import { type ControllerVerdict, runControllerTrial } from '#src/lab/controllers/controllers.ts';
@@ -123,7 +123,7 @@ function restorer(shared: Shared): Program {
       try {
         return (await (await plans[task]()).run(() => undefined)).length === 0;
       } catch (error) {
-        if (!isFault(error)) throw error;
+        if (!isKontikiError(error)) throw error;
         return false;
       }
     };
@@ -168,7 +168,7 @@ function storyOf(shared: Shared): ControllerScenario {
       for (const task of TASKS) {
         Object.assign(shared, { wanted: task, last: task });
         for (const endMs = time.nowMs() + TASK_MS_MAX; shared.wanted !== undefined; await time.sleep(LOOK_MS))
-          if (time.nowMs() > endMs) throw new Fault('LAB_STORY', `the ${task} does not succeed`, 'never');
+          if (time.nowMs() > endMs) throw new KontikiError('LAB_STORY', `the ${task} does not succeed`, 'never');
         await scene.endStep(task);
       }
     },

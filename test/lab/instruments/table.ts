@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
 import { parseExperimentText } from '#src/lab/real/file.ts';
 import { ExperimentRunner } from '#src/lab/real/simulation/player.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
 import type { Experiment, ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
 import { EXPERIMENT_MEASURES } from '#src/lab/measurement/measures.ts';
@@ -289,7 +289,7 @@ export function refusalOf(column: Column, { set }: Row): string {
   try {
     return notesOf(experimentOf(COLUMNS[column], set), []).replaceAll(/^(?!! line ).*\n?/gm, '');
   } catch (error) {
-    if (!isFault(error, 'LAB_FILE')) throw error;
+    if (!isKontikiError(error, 'LAB_FILE')) throw error;
     return errorMessageOf(error);
   }
 }

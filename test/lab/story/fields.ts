@@ -1,6 +1,6 @@
 /** Plays each field, step and fault of stories on an engine. It must act there, or be refused. */
 import test from 'ava';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { namesOfAnyEngine, type StoryEngine, type StoryFieldName, whyEngineRefuses } from '#src/lab/story/engines.ts';
 import { fileWith, invariantsWith, storyOfAllSteps } from './play.ts';
 

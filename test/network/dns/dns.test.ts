@@ -11,7 +11,7 @@ import { type ClusterDns, createClusterDns } from '#src/network/dns/dns.ts';
 import { createServerCache } from '#src/client/cache.ts';
 import { createDnsService } from '#src/server/registry/first-objects.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 import { settle } from '#test/support/virtual.ts';
 
@@ -78,7 +78,7 @@ async function stage(
           'nothing'
         );
       } catch (error) {
-        return (error as Fault).code;
+        return (error as KontikiError).code;
       }
     },
   };
@@ -143,7 +143,7 @@ test('without permission for port 53, the DNS server reports a fallback port and
   const { dns, ask } = await stage((datagrams) => ({
     ...datagrams,
     serve: async (options) => {
-      if (options.port === 53) throw new Fault('DATAGRAM_PERMISSION', 'port 53 needs privileges', 'never');
+      if (options.port === 53) throw new KontikiError('DATAGRAM_PERMISSION', 'port 53 needs privileges', 'never');
       return await datagrams.serve(options);
     },
   }));
@@ -157,7 +157,7 @@ test('while port 53 is in use, Pods still get the cluster DNS address, since the
   const { plane, dns, ask } = await stage((datagrams) => ({
     ...datagrams,
     serve: async (options) => {
-      if (isTaken) throw new Fault('DATAGRAM_ADDRESS_IN_USE', 'port 53 is in use by another program', 'later');
+      if (isTaken) throw new KontikiError('DATAGRAM_ADDRESS_IN_USE', 'port 53 is in use by another program', 'later');
       return await datagrams.serve(options);
     },
   }));
@@ -175,7 +175,7 @@ test("the DNS server starts answering at the node's address as soon as it can bi
     ...datagrams,
     serve: async (options) => {
       if (isTaken && options.host === NODE)
-        throw new Fault('DATAGRAM_ADDRESS', 'the address is not there yet', 'later');
+        throw new KontikiError('DATAGRAM_ADDRESS', 'the address is not there yet', 'later');
       return await datagrams.serve(options);
     },
   }));
@@ -193,7 +193,7 @@ test('the DNS server does not probe for another cluster at an address that this 
       asked += 1;
       return datagrams.ask(options);
     },
-    serve: ({ host }) => Promise.reject(new Fault('DATAGRAM_ADDRESS', `cannot listen on ${host}`, 'later')),
+    serve: ({ host }) => Promise.reject(new KontikiError('DATAGRAM_ADDRESS', `cannot listen on ${host}`, 'later')),
   }));
   t.regex(dns.limits().join(), /cannot listen on 10\.96\.0\.10/);
   t.is(asked, 0);

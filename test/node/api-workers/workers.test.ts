@@ -8,7 +8,7 @@ import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { drained } from '#test/support/virtual.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 import {
@@ -130,7 +130,7 @@ async function eventsSince(view: StoreView, kind: string, afterRevision: number)
     watch.cancel();
     return (await next)?.map(({ type, revision, value }) => [type, revision, new TextDecoder().decode(value.bytes)]);
   } catch (error) {
-    return (error as Fault).code;
+    return (error as KontikiError).code;
   }
 }
 
@@ -199,7 +199,7 @@ test("an API worker's read sees all earlier acknowledged writes, and reads in on
   await drained();
   t.is(silent, 3, 'two reads in one question');
 
-  server.confirmed = () => Promise.reject(new Fault('REPLICA_NO_LEADER', 'nobody leads', 'later'));
+  server.confirmed = () => Promise.reject(new KontikiError('REPLICA_NO_LEADER', 'nobody leads', 'later'));
   const refused = reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
   server.clock.move(50);
   await t.throwsAsync(refused, { code: 'REPLICA_NO_LEADER' });

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createProcessRpc, type ProcessRpc } from '#src/node/controller-process/calls.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
@@ -26,7 +26,7 @@ function connected(outcomes: Record<string, () => unknown>): ProcessRpc<Methods>
 test('errors thrown across controller process calls keep their class, code and details', async (t) => {
   const errors = {
     api: new ApiError(429, 'TooManyRequests', 'later', { details: { retryAfterSeconds: 1 } }),
-    fault: new Fault('REPLICA_OUTCOME_UNKNOWN', 'it may happen', 'later'),
+    fault: new KontikiError('REPLICA_OUTCOME_UNKNOWN', 'it may happen', 'later'),
     other: new Error('a bug'),
   };
   for (const error of Object.values(errors))
@@ -38,7 +38,7 @@ test('a controller process call fails if its result cannot be serialized, and al
   const run = calls.method('run');
   await t.throwsAsync(run('function'), { message: /could not be cloned/ });
   const open = run('never');
-  calls.end(new Fault('CONTROLLER_PROCESS', 'gone', 'later'));
+  calls.end(new KontikiError('CONTROLLER_PROCESS', 'gone', 'later'));
   await t.throwsAsync(open, { code: 'CONTROLLER_PROCESS' });
   await t.throwsAsync(run('never'), { code: 'CONTROLLER_PROCESS' });
 });

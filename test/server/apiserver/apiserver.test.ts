@@ -4,7 +4,7 @@ import { EXEMPT_REQUESTS_MAX } from '#src/server/apiserver/fairness/fairness.ts'
 import { API_BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
 import { STALLED_CLIENT_TIMEOUT_MS } from '#src/server/apiserver/list-response.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { encodeLengthPrefixedFrame } from '#src/base/length-frames.ts';
 import type { FakeAnswer, FakeRequest } from '#test/support/fake-exchange.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
@@ -486,7 +486,7 @@ test('unknown fields are rejected with fieldValidation=Strict and produce a warn
   t.deepEqual(warned.headers['warning'], ['299 - "unknown field \\"bogus\\""']);
 });
 
-const faults: [string, Fault['retry'], number, string][] = [
+const faults: [string, KontikiError['retry'], number, string][] = [
   ['REPLICA_NOT_READY', 'elsewhere', 503, 'ServiceUnavailable'],
   ['REPLICA_NO_LEADER', 'later', 503, 'ServiceUnavailable'],
   ['REPLICA_OVERLOADED', 'later', 429, 'TooManyRequests'],
@@ -496,7 +496,7 @@ const faults: [string, Fault['retry'], number, string][] = [
 for (const [code, retry, status, reason] of faults) {
   test(`the fault ${code} becomes status ${status}, with Retry-After only if a prompt retry is safe`, async (t) => {
     const f = await serverFixture();
-    f.replica.interfere(async () => await Promise.reject(new Fault(code, 'as it was', retry)));
+    f.replica.interfere(async () => await Promise.reject(new KontikiError(code, 'as it was', retry)));
     const answer = await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap('a') });
     isStatus(t, answer, status, reason);
     // REPLICA_NO_LEADER gets no Retry-After header, because the server has already waited for a leader. With the
@@ -512,7 +512,7 @@ test('without a leader, the error message includes the description of the outage
     ['REPLICA_NO_LEADER', /^n1 does not reach n2 and n3$/],
     ['REPLICA_OUTCOME_UNKNOWN', /outcome of the write is unknown: n1 does not reach n2 and n3; read the object/],
   ] as const) {
-    f.replica.interfere(async () => await Promise.reject(new Fault(code, 'as it was', 'later')));
+    f.replica.interfere(async () => await Promise.reject(new KontikiError(code, 'as it was', 'later')));
     const answer = await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap('a') });
     t.regex((JSON.parse(answer.text) as { message: string }).message, message);
   }
@@ -637,7 +637,7 @@ test("Pod logs are streamed from the Pod's kubelet, and errors use Kubernetes' m
   const streams = {
     openStream: async (node: string, method: string, header: unknown) => {
       asked.push([node, method, header]);
-      if (!knowsPod) throw new Fault('KUBELET_NO_POD', 'no such pod', 'never');
+      if (!knowsPod) throw new KontikiError('KUBELET_NO_POD', 'no such pod', 'never');
       return streamOf(['one\n', 'two\n']);
     },
   } as unknown as Peers;

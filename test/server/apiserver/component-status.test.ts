@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 
 const URL = '/api/v1/componentstatuses';
@@ -27,7 +27,7 @@ test('ComponentStatus is computed on request, supports label selectors, warns of
 test('ComponentStatus reports unhealthy with the reason when no quorum confirms reads', async (t) => {
   const f = await serverFixture();
   f.replica.reader.confirm = async () =>
-    await Promise.reject(new Fault('REPLICA_NOT_CONFIRMED', 'no quorum answers', 'later'));
+    await Promise.reject(new KontikiError('REPLICA_NOT_CONFIRMED', 'no quorum answers', 'later'));
   const { items } = (await f.ask({ url: URL })).json as {
     items: { conditions: { status: string; message: string }[] }[];
   };

@@ -1,11 +1,11 @@
 import test from 'ava';
-import { HttpRequestFault } from '#src/base/http-faults.ts';
+import { HttpRequestError } from '#src/base/http-errors.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 
 test('writes rejected because a webhook is down cause one log line without a stack, and a health problem that names the webhook', async (t) => {
   const fetch = ({ url }: { url: string }) =>
-    Promise.reject(new HttpRequestFault('HTTP_UNREACHABLE', { url, detail: 'connection refused' }));
+    Promise.reject(new HttpRequestError('HTTP_UNREACHABLE', { url, detail: 'connection refused' }));
   const http = { fetch } as unknown as Http;
   const f = await serverFixture(undefined, { http });
   const webhook = {

@@ -1,12 +1,12 @@
 /**
  * Tests of the proxy's HTTP/1.1 client: whatever a server sends, however it is fragmented, the result is a response or
- * a `Fault`.
+ * a `KontikiError`.
  */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import { sendHttpOverStream, type PodHttpResponse } from '#src/server/apiserver/http-client.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 
 /** Returns a stream that yields `bytes`, split at the given positions. */
 function saying(bytes: Uint8Array, cuts: number[]): ByteStream {
@@ -69,7 +69,7 @@ test('random bytes after or instead of a response head give a response or an HTT
       try {
         await whole(await sendHttpOverStream(saying(Buffer.concat([Buffer.from(beginning), junk]), cuts), request));
       } catch (error) {
-        t.true(isFault(error, 'HTTP_UPSTREAM'), String(error));
+        t.true(isKontikiError(error, 'HTTP_UPSTREAM'), String(error));
       }
     }),
     { numRuns: 1000 },

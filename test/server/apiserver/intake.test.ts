@@ -1,7 +1,7 @@
 import test from 'ava';
 import { API_BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import {
   BODY_READ_BYTES_MAX,
   BODY_READ_BYTES_PER_USER_MAX,
@@ -40,7 +40,7 @@ test('BodyReader rejects a user with too many pending bodies until one arrives o
   await taken[0];
   const again = slow();
   const waiting = bodyReader.take('eve', again.request);
-  again.fail(new Fault('HTTP_BODY_TIMEOUT', 'too slow', 'never'));
+  again.fail(new KontikiError('HTTP_BODY_TIMEOUT', 'too slow', 'never'));
   const failed = await waiting;
   await t.throwsAsync(
     failed.body({ bytesMax: 1, timeoutMs: 1 }),

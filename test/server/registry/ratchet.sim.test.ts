@@ -13,7 +13,7 @@ import type { ValidationCauses } from '#src/api/validation/causes.ts';
 import { rulesOfType } from '#src/api/validation/fields/walk.ts';
 import { DISABLED_FIELD_SEARCH } from '#src/api/versions/disabled-fields.ts';
 import { withRestoreValidation } from '#src/backups/restore/restore-executor.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { share, wrongValues } from '#test/kubernetes/requests/fields.ts';
 import { definition, KINDS, version } from '#test/kubernetes/requests/objects.ts';
 import { isLong } from '#test/sim/seeds.ts';

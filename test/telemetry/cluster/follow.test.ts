@@ -7,7 +7,7 @@ import { createServerCache } from '#src/client/cache.ts';
 import { CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { createPrng, createSimRandom } from '#src/sim/random.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { followClusterForTelemetry } from '#src/telemetry/cluster/follow.ts';
 import type { TelemetryClusterView } from '#src/telemetry/cluster/watch.ts';
 import type { KubeStateObjectChange } from '#src/telemetry/kube-state/kube-state.ts';
@@ -38,7 +38,7 @@ async function lab() {
     },
     readSettings: (text) => parseYamlBody(new TextEncoder().encode(text)).value,
     ask(question, body) {
-      if (process.isBusy) return Promise.reject(new Fault('TELEMETRY_BUSY', 'too many questions wait', 'later'));
+      if (process.isBusy) return Promise.reject(new KontikiError('TELEMETRY_BUSY', 'too many questions wait', 'later'));
       if (question === 'metrics.use') views.push(body as TelemetryClusterView);
       else {
         const { isFirst, changes } = body as { isFirst: boolean; changes: KubeStateObjectChange[] };

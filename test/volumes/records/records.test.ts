@@ -23,7 +23,7 @@ import {
 } from '#src/volumes/records/placement.ts';
 import { checkVolumeRecordChange } from '#src/volumes/records/allowed-changes.ts';
 import { buildVolumeView, describeVolumeLossIfNodeLeaves } from '#src/volumes/records/reports.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
@@ -249,7 +249,7 @@ function cluster(rooms: Record<string, number>, states: Record<string, NodeStora
   const records = createVolumeRecords(replica);
   const peers = {
     async request(node: string): Promise<unknown> {
-      if (rooms[node] === undefined) throw new Fault('WIRE_UNREACHABLE', 'away', 'later');
+      if (rooms[node] === undefined) throw new KontikiError('WIRE_UNREACHABLE', 'away', 'later');
       return await Promise.resolve({
         diskFreeBytes: rooms[node] * GB,
         freeBytes: rooms[node] * GB,
@@ -276,7 +276,7 @@ test('an agent may write only the volumes attached to its node, and may create o
   const { keeper, attached } = cluster({ a: 5, agent1: 9, agent2: 9 });
   const create = { create: { id: 'pvc-1', bytes: GB, copies: 1 } };
   const refused = async (node: string, question: Parameters<typeof keeper.answer>[1]): Promise<string> => {
-    const error = await t.throwsAsync<Fault>(keeper.answer(node, question));
+    const error = await t.throwsAsync<KontikiError>(keeper.answer(node, question));
     t.is(error.code, 'VOLUME_RIGHTS');
     return error.message;
   };
@@ -396,7 +396,7 @@ test('a volume record is created only once, can be changed only from its latest 
   const changed = (await keeper.answer('a', { change: { id: 'pvc-1', revision, to: taken } })) as VolumeRecord;
   t.true(changed.revision! > revision);
   const late = keeper.answer('b', { change: { id: 'pvc-1', revision, to: { ...taken, writer: 'b' } } });
-  t.is((await t.throwsAsync<Fault>(late)).code, 'VOLUME_CHANGED');
+  t.is((await t.throwsAsync<KontikiError>(late)).code, 'VOLUME_CHANGED');
   const news = (await keeper.answer('b', { look: true })) as NodeVolumeUpdate;
   t.deepEqual(news.records, [changed]);
   t.is(news.peers['b'], '192.0.2.1:98');

@@ -7,7 +7,7 @@ import {
   type Quantity,
   subtractQuantity,
 } from '#src/api/quantity.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { CelFailure } from '../failure.ts';
 import { findAllRegexMatches } from '../json.ts';
 import { celCountArgument, type CelFunctionDefinitions } from '../library.ts';
@@ -176,7 +176,7 @@ const QUANTITIES: CelFunctionDefinitions = {
     try {
       return new QuantityValue(parseQuantity(text as string));
     } catch (error) {
-      if (!isFault(error, 'QUANTITY_SYNTAX')) throw error;
+      if (!isKontikiError(error, 'QUANTITY_SYNTAX')) throw error;
       throw new CelFailure('quantities must match the regular expression');
     }
   },

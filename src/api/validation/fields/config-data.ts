@@ -1,5 +1,5 @@
 /** Validation rules for ConfigMaps and Secrets. Source: Kubernetes 1.36 pkg/apis/core/validation. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { configMapKeyErrors } from '../../names.ts';
 import { deepEqual } from '../../object.ts';

@@ -1,5 +1,5 @@
 /** Validation rules for Jobs and CronJobs. Source: Kubernetes 1.36 pkg/apis/batch/validation/validation.go. */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { isTimeZone } from '../../cron-times.ts';
 import { parseCron } from '../../cron.ts';
 import { dns1123LabelErrors, domainPrefixedPathErrors } from '../../names.ts';
@@ -208,7 +208,7 @@ function scheduleErrors(schedule: string): string[] {
     parseCron(schedule);
     return [];
   } catch (error) {
-    if (!isFault(error, 'CRON_SYNTAX')) throw error;
+    if (!isKontikiError(error, 'CRON_SYNTAX')) throw error;
     return [error.message];
   }
 }

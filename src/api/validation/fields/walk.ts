@@ -4,7 +4,7 @@
  * Owns: the walk through an object.
  * Read next: checks.ts (the shape of a row), then the table of each area.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { type FieldSchema, findTypeSchema } from '../../facts/facts.ts';
 import type { KubeObject } from '../../object.ts';
 import type { ValidationCauses } from '../causes.ts';

@@ -18,7 +18,7 @@ import { parseValiditySeconds } from './token.ts';
 import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 import { usesProcessRuntime } from '#src/api/isolation.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { readKubeconfigText } from '#src/host/locked-kubeconfig.ts';
 
 const TIMEOUT_MS = 15_000;
@@ -113,7 +113,7 @@ async function warnOfProcesses(ask: (method: string, path: string) => Promise<un
   }
 }
 
-/** Reads the role and namespace from the flags. Faults: UsageError. */
+/** Reads the role and namespace from the flags. @throws UsageError. */
 function scopeIn(flags: ParsedFlags): { role?: string; namespace?: string } {
   const [role, namespace] = ['role', 'namespace'].map((name) => readTextFlag(flags, name, ''));
   if (namespace && !role)

@@ -4,7 +4,7 @@
  */
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { SelfSubjectAccessReview, SelfSubjectReview } from '#src/api/objects/access.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { clusterFileLayoutOf } from '#src/local/layout.ts';
 import { type KubeconfigApiClient, kubeconfigPathsOf, openKubeconfig } from '../../local/user-kubeconfig.ts';
 import { DATA_FLAG, type FlagTable, JSON_FLAG, readFlags, readTextFlag, UsageError } from '../../usage.ts';
@@ -167,7 +167,7 @@ async function rolesAt(api: KubeconfigApiClient, path: string): Promise<NamedRol
   try {
     return ((await api.get(path)) as { items: NamedRole[] }).items;
   } catch (error) {
-    if (isFault(error, 'CLI_REFUSED')) return [];
+    if (isKontikiError(error, 'CLI_REFUSED')) return [];
     throw error;
   }
 }

@@ -65,7 +65,7 @@ export async function certsCommand(args: string[]): Promise<number> {
   return left.some(({ state }) => state === 'spreading') ? 1 : 0;
 }
 
-/** Returns the trust roots (CAs and keys) that the command line selects for rotation. Faults: UsageError. */
+/** Returns the trust roots (CAs and keys) that the command line selects for rotation. @throws UsageError. */
 function rootsOf({ values, positionals }: ParsedFlags): KeyRotationTarget[] {
   const unknown = positionals.find((name) => !KEY_ROTATION_TARGETS.includes(name as KeyRotationTarget));
   if (unknown !== undefined)

@@ -2,9 +2,9 @@
  * `kontiki kubeconfig`: probes all servers in a kubeconfig and prints it with the current context set to a server that
  * responds. kubectl itself tries only one server, and waits minutes for a machine that is switched off.
  */
-import { requestFailureReason } from '#src/base/http-faults.ts';
+import { requestFailureReason } from '#src/base/http-errors.ts';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { readAdminCredentials } from '#src/local/admin.ts';
 import { type KubeconfigContextRef, listKubeconfigContexts, withCurrentContext } from '#src/host/kubeconfig-file.ts';
 import { clusterFileLayoutOf } from '#src/local/layout.ts';
@@ -32,7 +32,7 @@ export async function kubeconfigCommand(args: string[]): Promise<number> {
   const silent = contexts.flatMap(({ name }, i) => (troubles[i] === undefined ? [] : [`${name}: ${troubles[i]}`]));
   const found = contexts.find((_context, i) => troubles[i] === undefined);
   if (found === undefined)
-    throw new Fault('CLI_NO_ANSWER', `no server that ${file} names is ready (${silent.join('; ')})`, 'later');
+    throw new KontikiError('CLI_NO_ANSWER', `no server that ${file} names is ready (${silent.join('; ')})`, 'later');
   for (const line of silent) console.error(line);
   gitExcludeStdoutFile();
   process.stdout.write(withCurrentContext(text, found.name));

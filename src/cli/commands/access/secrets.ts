@@ -6,7 +6,7 @@ import { formatBackupKeyFile } from '#src/backups/format/backup-key.ts';
 import type { EncryptionReport } from '#src/server/registry/encryption/orders.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { formatTextTable } from '../../help.ts';
 import { isUnknownRoute, requestWithFailover } from '#src/local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '#src/local/layout.ts';
@@ -57,7 +57,7 @@ async function requestCluster(
     if (!isUnknownRoute(error, method)) throw error;
     const message =
       'the node that answered runs an earlier release, which cannot encrypt Secrets; upgrade all nodes first';
-    throw new Fault('CLI_REFUSED', message, 'never', error);
+    throw new KontikiError('CLI_REFUSED', message, 'never', error);
   }
 }
 
@@ -69,7 +69,8 @@ export async function fetchBackupKey(layout: ClusterFileLayout): Promise<string>
 }
 
 async function writeKey(layout: ClusterFileLayout, file: string): Promise<number> {
-  if (pathExistsOrThrow(file)) throw new Fault('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
+  if (pathExistsOrThrow(file))
+    throw new KontikiError('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
   // Check that the file is writable before the key is fetched from the cluster.
   const output = await prepareOutputFile(file, { isSecret: true });
   await output.write(await fetchBackupKey(layout));

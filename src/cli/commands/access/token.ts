@@ -1,5 +1,5 @@
 /** `kontiki token`: creates, lists and revokes the tokens with which other machines join the cluster. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { sumDurationMs } from '#src/base/durations.ts';
 import { formatTextTable } from '../../help.ts';
 import { nodesByReachability, requestWithFailover } from '#src/local/admin.ts';
@@ -75,7 +75,7 @@ export async function tokenCommand(args: string[]): Promise<number> {
       await requestCluster('DELETE', `${PATH}/${made.id}`);
       const message =
         'the responding node runs an earlier release, whose tokens admit servers, too; upgrade all servers first';
-      throw new Fault('CLI_OLDER_NODE', message, 'later');
+      throw new KontikiError('CLI_OLDER_NODE', message, 'later');
     }
     const [node] = await nodesByReachability(layout, shape);
     const server = node === undefined ? 'HOST:PORT' : nodeApiUrl(node).replace('https://', '');
@@ -88,7 +88,7 @@ export async function tokenCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-/** Parses the duration of the --for flag into seconds. Faults: UsageError. */
+/** Parses the duration of the --for flag into seconds. @throws UsageError. */
 export function parseValiditySeconds(text: string): number {
   const [, count = '', unit = ''] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
   if (text === '0') return 0;

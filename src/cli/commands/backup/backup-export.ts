@@ -21,7 +21,7 @@ import {
   type VolumeFillContext,
 } from '#src/backups/restore/volume-reader.ts';
 import type { BackupExtent } from '#src/backups/format/volumes.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -56,7 +56,8 @@ export async function exportBackedUpClaim(args: string[]): Promise<number> {
   if (from === '') throw new UsageError('export needs --from, the folder or bucket of the backups');
   if (to === '') throw new UsageError('export needs --to, the file to write');
   const path = resolve(to);
-  if (pathExistsOrThrow(path)) throw new Fault('CLI_NOT_EMPTY', `${path} exists; name a new file with --to`, 'never');
+  if (pathExistsOrThrow(path))
+    throw new KontikiError('CLI_NOT_EMPTY', `${path} exists; name a new file with --to`, 'never');
   const { place, backup: name } = parseBackupSource(
     from,
     readTextFlag(flags, 'backup', ''),
@@ -93,7 +94,7 @@ export async function exportBackedUpClaim(args: string[]): Promise<number> {
   return typeof loss === 'string' ? 1 : 0;
 }
 
-/** Faults: BACKUP_ABSENT, BACKUP_BROKEN. */
+/** @throws BACKUP_ABSENT, BACKUP_BROKEN. */
 async function findClaimIn(
   { name: file, backup, contents }: NamespaceSource,
   name: string,
@@ -111,13 +112,13 @@ async function findClaimIn(
   if (id === undefined || content === undefined) {
     const names = claims.map(({ metadata }) => metadata.name).join(', ') || 'none';
     if (claim === undefined)
-      throw new Fault('BACKUP_ABSENT', `${file} has no claim ${title}; its claims there: ${names}`, 'never');
+      throw new KontikiError('BACKUP_ABSENT', `${file} has no claim ${title}; its claims there: ${names}`, 'never');
     const why = volume === undefined ? 'it had no volume yet' : missingBackupContentReason(claim, volume);
-    throw new Fault('BACKUP_ABSENT', `${title} cannot be exported from ${file}: ${why}`, 'never');
+    throw new KontikiError('BACKUP_ABSENT', `${title} cannot be exported from ${file}: ${why}`, 'never');
   }
   const damage = describeUnusableContent(content, driver);
   if (damage !== undefined)
-    throw new Fault('BACKUP_BROKEN', `${title} cannot be exported from ${file}: ${damage}`, 'never');
+    throw new KontikiError('BACKUP_BROKEN', `${title} cannot be exported from ${file}: ${damage}`, 'never');
   return { id, content, isArchive: driver === LOCAL_PATH_DRIVER };
 }
 
@@ -137,13 +138,13 @@ function createImageWriter(
   };
 }
 
-/** The file gets its name only when it is complete. Faults: CLI_OUTPUT, and those of `extents`. */
+/** The file gets its name only when it is complete. @throws CLI_OUTPUT, and those of `extents`. */
 async function writeSparseFile(path: string, bytes: number, extents: AsyncIterable<BackupExtent>): Promise<void> {
   const aside = `${path}.partial`;
   const failure = (error: unknown): unknown =>
-    isFault(error)
+    isKontikiError(error)
       ? error
-      : new Fault('CLI_OUTPUT', `could not write ${path}: ${errorMessageOf(error)}`, 'never', error);
+      : new KontikiError('CLI_OUTPUT', `could not write ${path}: ${errorMessageOf(error)}`, 'never', error);
   try {
     // An interrupted export has left it. Creating it anew follows no link, and sets the mode: the data is not encrypted.
     await rm(aside, { force: true });

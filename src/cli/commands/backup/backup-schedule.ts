@@ -4,7 +4,7 @@ import { resolve, sep } from 'node:path';
 import { readBackupKey } from '#src/backups/format/backup-key.ts';
 import { type BucketPlace, formatBucketUrl, withFolderPrefix } from '#src/backups/places/place.ts';
 import { type BackupSettings, checkBackupSettings, type S3Settings } from '#src/backups/settings.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { InvalidFieldError } from '#src/base/validators.ts';
 import {
@@ -66,8 +66,8 @@ export const BACKUP_SCHEDULE_FLAGS = {
 
 /**
  * Saves the backup key and stores the backup schedule. Other backup settings are left unchanged.
- * The schedule is verified by running its first backup, whose outcome is returned. Faults: BACKUP_FAILED, after the
- * earlier settings have been restored; Ctrl-C and SIGTERM restore them too.
+ * The schedule is verified by running its first backup, whose outcome is returned.
+ * @throws BACKUP_FAILED, after the earlier settings have been restored; Ctrl-C and SIGTERM restore them too.
  */
 export async function scheduleBackups(
   layout: ClusterFileLayout,
@@ -177,7 +177,7 @@ export function bucketSettingsPatch({ s3, sessionToken }: BucketPlace, present: 
  * Runs `change`. If `change` fails, runs the undo steps that it has registered. Ctrl-C and SIGTERM do not end the
  * process but abort `interrupted`, so that a write in progress finishes before it is undone. `backUpAsBefore` then runs
  * the earlier schedule, since the status would report the refused one as a problem until the next backup.
- * Faults: BACKUP_FAILED.
+ * @throws BACKUP_FAILED.
  */
 export async function withScheduleRollback<T>(
   place: string,
@@ -193,7 +193,7 @@ export async function withScheduleRollback<T>(
       ? `interrupted before the first backup to ${place} had finished`
       : `no backup was written to ${place}: ${errorMessageOf(error)}`;
     const confirm = interrupted.aborted ? undefined : backUpAsBefore?.bind(undefined, interrupted);
-    throw new Fault('BACKUP_FAILED', `${why}; ${await undo(undoSteps, confirm)}`, 'later', error);
+    throw new KontikiError('BACKUP_FAILED', `${why}; ${await undo(undoSteps, confirm)}`, 'later', error);
   }
 }
 
@@ -228,12 +228,13 @@ export function requireBackupServer(node: string, { voice }: Pick<ClusterStatusV
 
 /**
  * Writes the key file. An existing file with the same key is accepted, so the command can be repeated; a different key
- * is never overwritten. Faults: CLI_FILE_EXISTS.
+ * is never overwritten.
+ * @throws CLI_FILE_EXISTS.
  */
 async function saveKey(file: string, key: string): Promise<void> {
   if (!pathExistsOrThrow(file)) return await writeOutputFile(file, key, { isSecret: true });
   if (!holdsKey(file, key))
-    throw new Fault(
+    throw new KontikiError(
       'CLI_FILE_EXISTS',
       `${file} exists, and does not hold this cluster's key; name another file`,
       'never',
@@ -258,7 +259,7 @@ async function storeCredentials(api: AdminApiClient, { id, secret, sessionToken 
     ...(sessionToken !== undefined && { token: base64(sessionToken) }),
   };
   const before = await api.get(path).catch((error: unknown) => {
-    if (!isFault(error, 'CLI_NOT_FOUND')) throw error;
+    if (!isKontikiError(error, 'CLI_NOT_FOUND')) throw error;
   });
   if (before === undefined) {
     await api.text('POST', secrets, { metadata: { name: SECRET }, data });

@@ -5,7 +5,7 @@ import { damageFingerprintOf } from '#src/backups/format/damage.ts';
 import { formatMebibytes } from '#src/backups/inventory.ts';
 import { lacksContent } from '#src/backups/record.ts';
 import type { BackupVerifyProgress } from '#src/backups/write/writer.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { requestIfSupported } from '#src/local/admin.ts';
 import { describeBackups, type ScheduledBackupStatus } from '../../local/backups.ts';
 import { type ClusterFileLayout, readClusterTopology } from '#src/local/layout.ts';
@@ -26,7 +26,11 @@ export async function verifyBackups(
 ): Promise<number> {
   const { node, doneBytes, fileCount, skippedCount, damaged } = await readAll(layout);
   if (fileCount + skippedCount + damaged.length === 0)
-    throw new Fault('BACKUP_ABSENT', `${node} finds no backup to verify; 'kontiki backup now' writes one`, 'never');
+    throw new KontikiError(
+      'BACKUP_ABSENT',
+      `${node} finds no backup to verify; 'kontiki backup now' writes one`,
+      'never',
+    );
   // Each further backup would push an older, intact one out of the retention.
   const isReplaced = isDamageReplaced(damaged, known);
   // Only a backup rewrites the status, which would go on naming damage that has been repaired.
@@ -77,5 +81,5 @@ async function readAll(layout: ClusterFileLayout): Promise<BackupVerifyProgress>
     bar.clear();
   }
   if (progress.error === undefined) return progress;
-  throw new Fault('BACKUP_FAILED', `${progress.node} could not read all backups: ${progress.error}`, 'later');
+  throw new KontikiError('BACKUP_FAILED', `${progress.node} could not read all backups: ${progress.error}`, 'later');
 }

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatMebibytes } from '#src/backups/inventory.ts';
 import type { BackupListResponse } from '#src/backups/restore/restore-requests.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { formatTextTable } from '../../help.ts';
 import { nodesByReachability, requestIfSupported } from '#src/local/admin.ts';
 import { chooseCluster } from '../../local/chosen-cluster.ts';
@@ -113,13 +113,13 @@ async function backUpNow(
     const after = await knownStatus(layout);
     if (after !== undefined) heardMs = performance.now();
     if (isRecorded && performance.now() - heardMs > SILENT_MS)
-      throw new Fault(
+      throw new KontikiError(
         'BACKUP_FAILED',
         `for ${SILENT_MS / 1000} s the cluster has not answered, or has had no schedule; see 'kontiki status'`,
         'later',
       );
     if (performance.now() - beganMs > WAIT_MS)
-      throw new Fault(
+      throw new KontikiError(
         'BACKUP_FAILED',
         `the backup has not finished after ${WAIT_MS / 3_600_000} hours; see 'kontiki status'`,
         'later',
@@ -129,9 +129,9 @@ async function backUpNow(
   }
 }
 
-/** Prints the outcome of a backup. Faults: BACKUP_FAILED. */
+/** Prints the outcome of a backup. @throws BACKUP_FAILED. */
 function printOutcome(backups: ScheduledBackupStatus, isJson: boolean, hints: RestoreHints): void {
   if (isJson) console.log(JSON.stringify(backups, null, 2));
   else for (const line of describeBackups(backups, Date.now(), hints)) console.log(line);
-  if (backups.error !== undefined && isJson) throw new Fault('BACKUP_FAILED', backups.error, 'later');
+  if (backups.error !== undefined && isJson) throw new KontikiError('BACKUP_FAILED', backups.error, 'later');
 }

@@ -8,7 +8,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { VerifiedBackup } from '#src/backups/format/backup.ts';
 import { loadStoreFromBackup } from '#src/backups/format/read-store.ts';
 import { simulateRestore, type SimRestoreResult } from '#src/sim/rehearsal.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { CauseChainExplanation } from '#src/health/why/read-objects.ts';
 import { formatWhyCommandOutput } from '#src/health/why/print.ts';
 import { formatTextTable } from '../../help.ts';
@@ -76,7 +76,7 @@ function print(result: SimRestoreResult, of: { isPassed: boolean; openedMs: numb
   console.log(`(rehearsed in ${seconds(of.tookMs)}; no network and no running cluster was touched)`);
 }
 
-/** Checks that there is enough memory before the backup is read. Faults: REHEARSAL_MEMORY. */
+/** Checks that there is enough memory before the backup is read. @throws REHEARSAL_MEMORY. */
 function requireMemory(bytes: number): void {
   const needed = MEMORY_BASE_BYTES + bytes * MEMORY_FACTOR;
   const { heap_size_limit: limit, used_heap_size: used } = getHeapStatistics();
@@ -88,5 +88,5 @@ function requireMemory(bytes: number): void {
     needed > limit - used
       ? `set NODE_OPTIONS=--max-old-space-size=${Math.ceil(needed / 1024 / 1024)} on a machine with that much memory; 'kontiki snapshot verify' needs less`
       : "use another machine; 'kontiki snapshot verify' needs less";
-  throw new Fault('REHEARSAL_MEMORY', `${message}: ${remedy}`, 'elsewhere');
+  throw new KontikiError('REHEARSAL_MEMORY', `${message}: ${remedy}`, 'elsewhere');
 }

@@ -5,7 +5,7 @@ import {
   backupVolumeTimestamp,
   chooseUnmixedBackup,
   findLatestBackups,
-  SeveralClustersFault,
+  SeveralClustersError,
 } from '#src/backups/restore/choose-backup.ts';
 import {
   chooseRestoredNodeName,
@@ -21,7 +21,7 @@ import { loadStoreFromBackup } from '#src/backups/format/read-store.ts';
 import { describeContentCaveat } from '#src/backups/restore/restore-claims.ts';
 import type { BackupTarget } from '#src/backups/places/target.ts';
 import { findVolumeBackupContent } from '#src/backups/restore/volume-reader.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -46,7 +46,7 @@ export interface LoadedClusterBackup extends ClusterRestorePlan {
   inventory: InventoryItem[];
 }
 
-/** Loads the backup and plans the restore. Faults: BACKUP_*, RESTORE_UNCLEAR. */
+/** Loads the backup and plans the restore. @throws BACKUP_*, RESTORE_UNCLEAR. */
 export async function loadClusterBackup(
   source: RestoreSource,
   { name, address, keys, isPartial }: { name: string; address?: string; keys: string[]; isPartial?: boolean },
@@ -57,15 +57,15 @@ export async function loadClusterBackup(
 
   async function load(backup: string): Promise<LoadedClusterBackup> {
     const { header, body } = await openBackup(await target.open(backup), backup).catch((error: unknown) => {
-      if (!isFault(error, 'BACKUP_BROKEN')) throw error;
+      if (!isKontikiError(error, 'BACKUP_BROKEN')) throw error;
       const message = `${error.message}; name an older one with --backup`;
-      throw new Fault(error.code, message, 'never', error);
+      throw new KontikiError(error.code, message, 'never', error);
     });
     const clusterKey = header.clusterKey ?? keys.find((key) => clusterKeyIdOf(key) === header.keyId);
     if (clusterKey === undefined) {
       const why = keys.length === 0 ? 'is encrypted' : 'has another key, of another cluster or from after a rotation';
       const remedy = "--key names the file that 'kontiki secrets key FILE' wrote, or pki.json of one of its nodes";
-      throw new Fault('BACKUP_KEY', `${backup} ${why}; ${remedy}`, 'never');
+      throw new KontikiError('BACKUP_KEY', `${backup} ${why}; ${remedy}`, 'never');
     }
     const store = await loadStoreFromBackup(body());
     const stored = { place: target, clusterId: header.clusterId, time: backupVolumeTimestamp(backup, header) };
@@ -101,12 +101,12 @@ export async function loadClusterBackup(
   return chosen;
 }
 
-/** Asks the user if several clusters have written to the place. Faults: RESTORE_UNCLEAR without an answer. */
+/** Asks the user if several clusters have written to the place. @throws RESTORE_UNCLEAR without an answer. */
 async function chooseLatestBackup(target: BackupTarget, keys: string[]): Promise<string> {
   try {
     return (await findLatestBackups(target, { keys, nowMs: Date.now() }))[0]!;
   } catch (error) {
-    if (!(error instanceof SeveralClustersFault)) throw error;
+    if (!(error instanceof SeveralClustersError)) throw error;
     const question = [
       `several clusters with this key have written to ${target.place}, as after an earlier restore or a drill:`,
       ...error.backups.map((backup, at) => `  ${at + 1}  ${backup}`),

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { CLUSTER_RESTORE_FORGOTTEN } from '#src/backups/restore/cluster-restore-record.ts';
 import type { ClusterRestoreProgress, ClusterRestoreResult } from '#src/backups/restore/cluster-restore.ts';
 import { formatMebibytes } from '#src/backups/inventory.ts';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { createGitIgnoredDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
@@ -136,7 +136,7 @@ export async function restoreCluster(args: string[]): Promise<number> {
     }
   } else {
     if ((source.backup ?? begun) !== begun)
-      throw new Fault('CLI_NOT_EMPTY', `${directory} is restored from ${begun}; name a new directory`, 'never');
+      throw new KontikiError('CLI_NOT_EMPTY', `${directory} is restored from ${begun}; name a new directory`, 'never');
     console.log(`${directory} has the objects of ${begun}; its restore continues with the volumes and the final check`);
     if (flags.values['dry-run'] === true) return 0;
   }
@@ -216,12 +216,13 @@ function containerSite(layout: ClusterFileLayout, flags: ParsedFlags): Site {
 
 /**
  * Returns the backup from which the node in this directory was restored, or undefined if the node has not been built
- * yet. Faults: CLI_NOT_EMPTY.
+ * yet.
+ * @throws CLI_NOT_EMPTY.
  */
 function begunIn(directory: string): string | undefined {
   if (!pathExistsOrThrow(directory)) return undefined;
   if (!statSync(directory).isDirectory())
-    throw new Fault('CLI_NOT_EMPTY', `${directory} is a file; name a new directory with --data`, 'never');
+    throw new KontikiError('CLI_NOT_EMPTY', `${directory} is a file; name a new directory with --data`, 'never');
   const entries = contentsOf(directory);
   // The node is fully built if its settings exist, since they are written last, or if `runtime` exists, which a node
   // creates when it first runs.
@@ -232,7 +233,7 @@ function begunIn(directory: string): string | undefined {
   if (entries.includes(MARKER)) return isBuilt ? readFileSync(join(directory, MARKER), 'utf8').trim() : undefined;
   if (entries.length === 0) return undefined;
   const message = `${directory} is not empty, and a restore never overwrites a node; name a new directory with --data`;
-  throw new Fault('CLI_NOT_EMPTY', message, 'never');
+  throw new KontikiError('CLI_NOT_EMPTY', message, 'never');
 }
 
 /** Lists a directory, ignoring the entries of an empty disk and the leftovers of an interrupted marker write. */
@@ -259,7 +260,7 @@ async function prepare(directory: string, loaded: LoadedClusterBackup, node: Res
   // Detect a wrong address or a port in use before the address is written into certificates.
   await runHostPreflightChecks(directory, undefined, buildFirstNodeSettings(node));
   if ((await dataDirectoryHolderPid(directory)) !== undefined || begunIn(directory) !== undefined)
-    throw new Fault('CLI_NOT_EMPTY', `another command is using ${directory}; wait for that one`, 'later');
+    throw new KontikiError('CLI_NOT_EMPTY', `another command is using ${directory}; wait for that one`, 'later');
   for (const name of contentsOf(directory)) if (name !== MARKER) rmSync(join(directory, name), { recursive: true });
   await writeMarker(directory, loaded);
   await buildRestoredNode(directory, restoredStateOf(loaded, node));
@@ -293,7 +294,7 @@ async function follow(
       `filling ${filling.claim}: ${formatMebibytes(filling.doneBytes)} of ${formatMebibytes(filling.usedBytes)}`,
     signal,
   });
-  if (end === undefined) throw new Fault('RESTORE_FAILED', `${error}; repeat the command to continue`, 'later');
+  if (end === undefined) throw new KontikiError('RESTORE_FAILED', `${error}; repeat the command to continue`, 'later');
   return end;
 }
 

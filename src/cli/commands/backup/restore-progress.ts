@@ -1,6 +1,6 @@
 /** Follows a restore that a node carries out. It outlasts a node that is slow, restarting or without a leader. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 
 const POLL_MS = 500;
 /** How long the command waits for a node that gives no answer. */
@@ -24,7 +24,7 @@ export interface RestoreFollower<P> {
   signal?: AbortSignal | undefined;
 }
 
-/** Prints the steps, and what the restore waits for, until it has ended. Faults: CLI_NO_ANSWER, CLI_REFUSED. */
+/** Prints the steps, and what the restore waits for, until it has ended. @throws CLI_NO_ANSWER, CLI_REFUSED. */
 export async function followRestore<P extends Progress>(follower: RestoreFollower<P>): Promise<P> {
   const { print, describeWork, signal } = follower;
   const shown = new Set<string>();
@@ -53,10 +53,10 @@ async function requestPatiently<P>({ request, print, signal }: RestoreFollower<P
     try {
       return await request(isFirst);
     } catch (error) {
-      if (!isFault(error, 'CLI_NO_ANSWER')) throw error;
+      if (!isKontikiError(error, 'CLI_NO_ANSWER')) throw error;
       if (performance.now() - beganMs > SILENT_MS) {
         const message = `no answer for ${SILENT_MS / 1000} s, so the state of the restore is unknown: ${error.message}`;
-        throw new Fault(error.code, `${message}; then repeat the command`, 'later', error);
+        throw new KontikiError(error.code, `${message}; then repeat the command`, 'later', error);
       }
       if (failures === 0) print(`  waiting for the cluster: ${error.message}`);
     }

@@ -1,7 +1,7 @@
 /** The flags that name a place of backups and their key, for schedules and restores, and the confirmation prompt. */
 import { statSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
-import { notAKeyFileFault, readBackupKey } from '#src/backups/format/backup-key.ts';
+import { notAKeyFileError, readBackupKey } from '#src/backups/format/backup-key.ts';
 import type { ClusterKeyring } from '#src/cluster/identity.ts';
 import { allClusterKeys } from '#src/cluster/own-key.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -17,7 +17,7 @@ import {
   withFolderPrefix,
 } from '#src/backups/places/place.ts';
 import { decodeText } from '#src/base/text.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { type ParsedFlags, readTextFlag, UsageError } from '../../usage.ts';
 
 export const BUCKET_FLAGS = {
@@ -55,7 +55,7 @@ export function resolveBackupPath(place: string, name: string, wanted = FOLDER_O
   return resolve(place);
 }
 
-/** Parses --from and --backup into a backup source. Faults: CLI_NO_FILE, UsageError. */
+/** Parses --from and --backup into a backup source. @throws CLI_NO_FILE, UsageError. */
 export function parseBackupSource(from: string, backup: string, bucket: BucketFlags = {}): RestoreSource {
   const source = isBucketUrl(from) ? parseS3BackupSource(from, '--from', bucket) : pathOf(from);
   // A node of an earlier release does not add the slash itself.
@@ -68,7 +68,7 @@ export function parseBackupSource(from: string, backup: string, bucket: BucketFl
 function pathOf(from: string): RestoreSource {
   const path = resolveBackupPath(from, '--from');
   const facts = pathExistsOrThrow(path) ? statSync(path) : undefined;
-  if (facts === undefined) throw new Fault('CLI_NO_FILE', `${path} does not exist`, 'never');
+  if (facts === undefined) throw new KontikiError('CLI_NO_FILE', `${path} does not exist`, 'never');
   return facts.isDirectory()
     ? { place: { directory: path } }
     : { place: { directory: dirname(path) }, backup: basename(path) };
@@ -76,7 +76,8 @@ function pathOf(from: string): RestoreSource {
 
 /**
  * Parses an S3 URL into a backup source, with the login from the variables of AWS's tools. `name` is what error messages
- * call the argument. Faults: UsageError.
+ * call the argument.
+ * @throws UsageError.
  */
 export function parseS3BackupSource(
   from: string,
@@ -96,7 +97,7 @@ export function parseS3BackupSource(
   return { place: { s3, id, secret, ...(sessionToken && { sessionToken }) }, ...(backup !== undefined && { backup }) };
 }
 
-/** Reads BUCKET_FLAGS for the place that the user has named. Faults: UsageError. */
+/** Reads BUCKET_FLAGS for the place that the user has named. @throws UsageError. */
 export function readBucketFlags(flags: ParsedFlags, place: string): BucketFlags {
   const region = readTextFlag(flags, 'region', '');
   const file = readTextFlag(flags, 'authority', '');
@@ -117,26 +118,26 @@ function readAuthority(file: string): string {
   }
 }
 
-/** Reads a key file that may be locked with the operator's key, or saved in another encoding. Faults: BACKUP_KEY, KEY_FILE. */
+/** Reads a key file that may be locked with the operator's key, or saved in another encoding. @throws BACKUP_KEY, KEY_FILE. */
 export function readKeyFileText(path: string): string {
-  if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) throw notAKeyFileFault(path);
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) throw notAKeyFileError(path);
   const bytes = readDecryptedKeyFile(path, createCrypto());
   try {
     return decodeText(bytes);
   } catch {
-    throw notAKeyFileFault(path); // A key file is plain ASCII, so advice about code pages would mislead.
+    throw notAKeyFileError(path); // A key file is plain ASCII, so advice about code pages would mislead.
   }
 }
 
 /**
  * Reads the backup key from the --key file, or else from the key file that `snapshot save` wrote next to the backup.
- * Faults: BACKUP_KEY, KEY_FILE.
+ * @throws BACKUP_KEY, KEY_FILE.
  */
 export function readRestoreKeys(given: string, from: string): { keys?: string[] } {
   const beside = `${from}.key`;
   const path = given === '' ? beside : resolve(given);
   if (given === '' && (from === '' || isBucketUrl(from) || !pathExistsOrThrow(beside))) return {};
-  if (!pathExistsOrThrow(path)) throw new Fault('BACKUP_KEY', `${path} does not exist`, 'never');
+  if (!pathExistsOrThrow(path)) throw new KontikiError('BACKUP_KEY', `${path} does not exist`, 'never');
   const text = readKeyFileText(path);
   const first = readBackupKey(text, path);
   return {

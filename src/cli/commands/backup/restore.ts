@@ -12,7 +12,7 @@ import type {
   RestoreProgress,
   RestoreRequest,
 } from '#src/backups/restore/restore-requests.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { formatTextTable } from '../../help.ts';
 import { readClusterTopology, type ClusterFileLayout, type ClusterTopology } from '#src/local/layout.ts';
@@ -100,14 +100,14 @@ export async function restoreCommand(args: string[]): Promise<number> {
   const { plan } = planned;
   // A node of an earlier release ignores `undo` and `forget`, and plans a restore of its newest backup instead.
   if (local !== undefined && (plan.undoes ?? plan.forgets) === undefined)
-    throw new Fault(
+    throw new KontikiError(
       'CLI_OLDER_NODE',
       'the responding node runs an earlier release, which saves no states; upgrade all nodes first',
       'later',
     );
   // It also ignores `claim`, and plans to replace the whole namespace.
   if (claim !== undefined && plan.claim === undefined)
-    throw new Fault(
+    throw new KontikiError(
       'CLI_OLDER_NODE',
       'the responding node runs an earlier release, which restores no single claim; upgrade all nodes first',
       'later',
@@ -159,7 +159,7 @@ const requestRestore = async (
 ): Promise<unknown> =>
   await requestIfSupported(layout, shape, { method: 'POST', path: `/cluster/v1/restores${path}`, body, timeoutMs });
 
-/** Waits for a plan for as long as the node works on it. Faults: CLI_REFUSED, CLI_NO_ANSWER. */
+/** Waits for a plan for as long as the node works on it. @throws CLI_REFUSED, CLI_NO_ANSWER. */
 async function requestPlan(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
@@ -177,7 +177,7 @@ async function requestPlan(
     },
     print: (line) => console.error(line),
   });
-  if (end === undefined) throw new Fault('CLI_REFUSED', error ?? 'the plan stopped early', 'never');
+  if (end === undefined) throw new KontikiError('CLI_REFUSED', error ?? 'the plan stopped early', 'never');
   return end;
 }
 
@@ -273,7 +273,7 @@ async function follow(
   if (end === undefined) {
     const isSaved = steps.some((step) => step.startsWith(FIXED_TEXTS.restoreStateSaved));
     const next = `repeat the command${isSaved && plan.undoes === undefined ? ', or go back with --undo' : ''}`;
-    throw new Fault('RESTORE_FAILED', `${error ?? 'the restore stopped early'}; ${next}`, 'later');
+    throw new KontikiError('RESTORE_FAILED', `${error ?? 'the restore stopped early'}; ${next}`, 'later');
   }
   const { unready, ms } = end;
   const troubles = [...end.troubles, ...(plan.missing ?? []).map(({ claim, why }) => `the data of ${claim}: ${why}`)];

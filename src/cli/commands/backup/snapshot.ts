@@ -4,9 +4,9 @@ import { open } from 'node:fs/promises';
 import { request } from 'node:https';
 import { dirname, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { requestFailureReason } from '#src/base/http-faults.ts';
+import { requestFailureReason } from '#src/base/http-errors.ts';
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { keyringForStoreState, clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { type OutputChunkWriter, prepareOutputFile } from '#src/host/output-file.ts';
@@ -84,12 +84,16 @@ async function save(args: string[]): Promise<number> {
   const file = backupFileOf(flags);
   // Refuse to overwrite only regular files; a pipe or a device has no content to lose.
   if (statSync(file, { throwIfNoEntry: false })?.isFile() === true)
-    throw new Fault('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
+    throw new KontikiError('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
   const from = readTextFlag(flags, 'from', '');
   if (from !== '' && flags.values['data'] !== undefined)
     throw new UsageError('--data asks the running cluster, --from reads a stopped node; leave one of them out');
   if (!existsSync(dirname(file)))
-    throw new Fault('CLI_NO_DIRECTORY', `${file} cannot be written: there is no directory ${dirname(file)}`, 'never');
+    throw new KontikiError(
+      'CLI_NO_DIRECTORY',
+      `${file} cannot be written: there is no directory ${dirname(file)}`,
+      'never',
+    );
   const isJson = flags.values['json'] === true;
   const layout = from === '' ? clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki')) : undefined;
   // The backup is readable only by its owner, and gets its final name only after it has been read back and verified.
@@ -109,7 +113,7 @@ async function save(args: string[]): Promise<number> {
   if (header.clusterKey !== undefined) return 0;
   key ??= await fetchBackupKey(layout!).catch((error: unknown) => {
     const next = "'kontiki secrets key FILE' writes it later, and a restore needs it";
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NO_KEY',
       `${file} is saved, but not its key: ${errorMessageOf(error)}; ${next}`,
       'later',
@@ -118,7 +122,7 @@ async function save(args: string[]): Promise<number> {
   });
   if (clusterKeyIdOf(readBackupKey(key, file)) !== header.keyId) {
     const message = `${file} was saved while the cluster's key was replaced, and its key is gone; remove it, and save another`;
-    throw new Fault('CLI_NO_KEY', message, 'later');
+    throw new KontikiError('CLI_NO_KEY', message, 'later');
   }
   const beside = await saveBackupKey(file, key);
   const advice = `${beside} decrypts it: store it separately; a restore needs both files`;
@@ -138,7 +142,9 @@ async function saveOnline(layout: ClusterFileLayout, write: OutputChunkWriter): 
       let began = false;
       const failed = (why: string): void => {
         if (began)
-          reject(new Fault('CLI_NO_ANSWER', `${node.name} stopped in the middle of the snapshot: ${why}`, 'later'));
+          reject(
+            new KontikiError('CLI_NO_ANSWER', `${node.name} stopped in the middle of the snapshot: ${why}`, 'later'),
+          );
         else {
           failures.push(`${node.name}: ${why}`);
           answer(false);
@@ -183,7 +189,7 @@ async function saveOnline(layout: ClusterFileLayout, write: OutputChunkWriter): 
     if (done) return;
   }
   const why = (await explainMissingLeader(layout, shape)) ?? `no node returned a snapshot: ${failures.join('; ')}`;
-  throw new Fault('CLI_NO_ANSWER', `${why}. To save a stopped node's state, use '--from DIR'`, 'later');
+  throw new KontikiError('CLI_NO_ANSWER', `${why}. To save a stopped node's state, use '--from DIR'`, 'later');
 }
 
 /** Writes a backup from a stopped node's data directory, and returns the text of the backup's key file. */
@@ -194,7 +200,7 @@ async function saveOffline(directory: string, write: OutputChunkWriter): Promise
     checkWhole(opened.path, found);
     const committed = certainCommitIndexOf(opened, found);
     const store = await replayLogIntoStore(opened, found, committed).catch((error: unknown) => {
-      throw isFault(error, 'WAL_CORRUPT') ? notWhole(opened.path, error.message) : error;
+      throw isKontikiError(error, 'WAL_CORRUPT') ? notWhole(opened.path, error.message) : error;
     });
     const facts = {
       clusterId: opened.identity.clusterId,
@@ -228,16 +234,16 @@ function checkWhole(path: string, log: StoppedNodeRaftLog): void {
   if (log.diverged !== undefined) throw notWhole(path, `its state has ${log.diverged}`);
 }
 
-function notWhole(path: string, why: string): Fault {
+function notWhole(path: string, why: string): KontikiError {
   const next = `take the backup from another node; if this is all that is left, 'kontiki recover ${path}' shows what can be recovered`;
-  return new Fault('CLI_NOT_WHOLE', `${path} is damaged or incomplete: ${why}; ${next}`, 'elsewhere');
+  return new KontikiError('CLI_NOT_WHOLE', `${path} is damaged or incomplete: ${why}; ${next}`, 'elsewhere');
 }
 
 async function opening<T>(file: string, use: (backup: VerifiedBackup, bytes: number) => Promise<T>): Promise<T> {
-  if (!pathExistsOrThrow(file)) throw new Fault('CLI_NO_FILE', `${file} does not exist`, 'never');
+  if (!pathExistsOrThrow(file)) throw new KontikiError('CLI_NO_FILE', `${file} does not exist`, 'never');
   const facts = statSync(file);
   if (facts.isDirectory())
-    throw new Fault('CLI_NO_FILE', `${file} is a directory; name the file that snapshot save made`, 'never');
+    throw new KontikiError('CLI_NO_FILE', `${file} is a directory; name the file that snapshot save made`, 'never');
   const { size } = facts;
   const handle = await open(file, 'r');
   try {
@@ -299,9 +305,9 @@ async function restore(args: string[]): Promise<number> {
   const { port, peerPort } = readPortFlags(flags);
   const directory = resolve(to);
   if (pathExistsOrThrow(directory) && !statSync(directory).isDirectory())
-    throw new Fault('CLI_NOT_EMPTY', `${directory} is a file; name a new directory`, 'never');
+    throw new KontikiError('CLI_NOT_EMPTY', `${directory} is a file; name a new directory`, 'never');
   if (pathExistsOrThrow(directory) && listOccupiedEntries(directory).length > 0) {
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NOT_EMPTY',
       `${directory} is not empty; a restore never overwrites a node. Name a new directory, or remove this one first`,
       'never',

@@ -1,5 +1,5 @@
 /** `kontiki clusters`: lists the local clusters of this user. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { formatTextTable } from '../../help.ts';
 import { findLocalClusters, type ListedCluster } from '../../local/cluster-list.ts';
 import { nodeHostingModeOf } from '../../local/cluster-shape.ts';

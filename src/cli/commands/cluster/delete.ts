@@ -1,7 +1,7 @@
 /** `kontiki delete`: stops a local cluster, and removes its data and all else that it has made on this computer. */
 import { readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { describeLocalCluster, holdsLocalCluster, unlistLocalCluster } from '../../local/cluster-list.ts';
 import { writeClusterStoppedMarker } from '../../local/down-notice.ts';
@@ -34,7 +34,7 @@ export async function deleteCommand(args: string[]): Promise<number> {
   await writeClusterStoppedMarker(layout);
   // Files are removed only after all volumes are unmounted, or the removal would empty whatever is mounted there.
   if (isNonEmptyFile(layout.shapeFile) && (await stopAllNodes(layout, { keep: false, isQuiet: true })) !== 0)
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NOT_CLEAN',
       `${cluster} is stopped, and its files stay; fix that, and repeat the command`,
       'later',
@@ -60,7 +60,7 @@ async function chooseClusterToDelete(flags: ParsedFlags): Promise<ClusterFileLay
   const isDoubtful = isGuessed && (await confirmMeantCluster(directory, 'delete'));
   if (!holdsLocalCluster(directory)) {
     const remedy = "'kontiki clusters' lists them, and 'kontiki uninstall' removes the node of a machine";
-    throw new Fault('CLI_NO_CLUSTER', `there is no local cluster in ${directory}; ${remedy}`, 'never');
+    throw new KontikiError('CLI_NO_CLUSTER', `there is no local cluster in ${directory}; ${remedy}`, 'never');
   }
   const cluster = describeLocalCluster(directory);
   if (isDoubtful && !process.stdin.isTTY) throw new UsageError('nothing was deleted; name the cluster that you mean');
@@ -70,7 +70,7 @@ async function chooseClusterToDelete(flags: ParsedFlags): Promise<ClusterFileLay
     process.stdin.isTTY &&
     !(await promptForConfirmation(`delete ${cluster}, with its data?`))
   )
-    throw new Fault('CLI_CANCELLED', 'nothing was changed', 'never');
+    throw new KontikiError('CLI_CANCELLED', 'nothing was changed', 'never');
   return layout;
 }
 

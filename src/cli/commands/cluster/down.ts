@@ -4,7 +4,7 @@
  */
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readSystemdUnitState, type SystemdUnit } from '#src/host/supervisor.ts';
@@ -108,7 +108,7 @@ export async function stopNode(
       printKilled(basename(directory));
       signal(pid, 'SIGKILL');
       if (!(await hasEnded(pid, started, KILLED_MS)))
-        throw new Fault('CLI_TIMEOUT', `process ${pid} did not exit; it may be blocked on a hung disk`, 'later');
+        throw new KontikiError('CLI_TIMEOUT', `process ${pid} did not exit; it may be blocked on a hung disk`, 'later');
     }
   }
   return { unit, isClean: keep || (await removeNodeLeftovers([{ directory, runtime: 'auto' }])) };
@@ -138,14 +138,14 @@ async function endContainer(directory: string, pid: number, keep: boolean): Prom
   return isClean ? 0 : 1;
 }
 
-/** Sends a signal to a node process. Faults: CLI_FORBIDDEN if the process belongs to another user. */
+/** Sends a signal to a node process. @throws CLI_FORBIDDEN if the process belongs to another user. */
 function signal(pid: number, name: NodeJS.Signals): void {
   try {
     process.kill(pid, name);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ESRCH') return; // The process has already exited.
     const message = `the node (process ${pid}) cannot be stopped: ${errorMessageOf(error)}; run this as the user who started it`;
-    throw new Fault('CLI_FORBIDDEN', message, 'never', error);
+    throw new KontikiError('CLI_FORBIDDEN', message, 'never', error);
   }
 }
 

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { basename, dirname, join, posix, resolve } from 'node:path';
 import { Writable } from 'node:stream';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { describeLocalCluster } from '../../local/cluster-list.ts';
@@ -57,7 +57,7 @@ export async function runCommandInNodeContainer(
     const stopped = `no node runs, because their container ${container.name} is stopped; 'kontiki up' starts the cluster`;
     // With `--json` or the `start` command, a stopped container causes only a warning. With `--json`, scripts read the
     // nodes' state from the output. With `start`, one node may be a complete cluster, as after a recovery.
-    if (command !== 'start' && values['json'] !== true) throw new Fault('CLI_NO_ANSWER', stopped, 'later');
+    if (command !== 'start' && values['json'] !== true) throw new KontikiError('CLI_NO_ANSWER', stopped, 'later');
     console.error(withUserInvocation(`  ! ${stopped}`));
   }
   if (command === 'doctor' && !hasKubectl()) console.error(`  ! kubectl not found; ${HOW_TO_GET_KUBECTL}`);
@@ -71,7 +71,7 @@ export async function runCommandInNodeContainer(
     if (command !== 'snapshot') return await runKontikiInContainer(container, inside);
     const [, file] = positionals;
     if (file !== undefined && pathExistsOrThrow(file) && (await prepareOutputFile(file)).isPlain)
-      throw new Fault('CLI_FILE_EXISTS', `${resolve(file)} already exists; name another file`, 'never');
+      throw new KontikiError('CLI_FILE_EXISTS', `${resolve(file)} already exists; name another file`, 'never');
     return await runWithOutput(container, inside, file);
   } finally {
     if (!staysRunning) await killNodeContainer(container);
@@ -89,7 +89,7 @@ export async function stopClusterInContainer(
   } catch (error) {
     // If the container's volume is missing, no node is running, since a container engine never removes a volume that a
     // container uses. If the user has switched engines, though, the cluster may still run on the old engine.
-    if (!isFault(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
+    if (!isKontikiError(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
     console.log(
       withUserInvocation(
         `  ${describeLocalCluster(layout.directory)}: no node was running\n  ! ${errorMessageOf(error)}`,
@@ -174,6 +174,6 @@ async function copyOut({ engine, name }: NodeContainer, inside: string, file: st
     const session = await startProgramInContainer(engine, name, { command: ['cat', inside] });
     await session.output.pump((chunk, stream) => (stream === 'stdout' ? write(chunk) : undefined));
     if ((await session.exited).exitCode !== 0)
-      throw new Fault('CLI_CONTAINER', `${file} could not be copied from the container ${name}`, 'later');
+      throw new KontikiError('CLI_CONTAINER', `${file} could not be copied from the container ${name}`, 'later');
   });
 }

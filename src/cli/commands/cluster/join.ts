@@ -86,7 +86,7 @@ export async function readJoinTarget(given: string, input: Readable): Promise<st
   return given === '-' ? ((await text(input)).trim().split('\n')[0] ?? '') : given;
 }
 
-/** Parses TOKEN@HOST[:PORT]. Faults: UsageError. */
+/** Parses TOKEN@HOST[:PORT]. @throws UsageError. */
 export function parseJoinTarget(target: string): { token: string; host: string; port: number } {
   const [, token = '', host = '', port = String(API_PORT)] =
     /^(kontiki1\.[^@\s]+)@([^:@\s]+)(?::(\d{1,5}))?$/.exec(target) ?? [];

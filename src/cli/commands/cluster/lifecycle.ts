@@ -15,7 +15,7 @@ import { archiveMembershipFiles, readNodeIdentityFile } from '../../machine/anew
 import { KONTIKI_INVOCATION } from '#src/local/self.ts';
 import { fetchClusterStatus, removedNodeMessage } from '../diagnosis/status.ts';
 import { DATA_FLAG, dataFlagSuffix, readFlags, readTextFlag } from '../../usage.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { requestWithFailover } from '#src/local/admin.ts';
 import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 
@@ -56,10 +56,10 @@ export async function startCommand(args: string[]): Promise<number> {
   const before = nodeHasData(layout, node) ? await fetchClusterStatus(layout, shape) : undefined;
   const isRemoved = before?.nodes.some(({ name, removed }) => removed && name === node.name) === true;
   if (isRemoved && !isAnew)
-    throw new Fault('CLI_REMOVED', `${node.name} was not started: ${removedNodeMessage(node.name)}`, 'never');
+    throw new KontikiError('CLI_REMOVED', `${node.name} was not started: ${removedNodeMessage(node.name)}`, 'never');
   const isOutside = isRemoved || isOfAnother(layout, shape, node);
   if (isAnew && before !== undefined && !isOutside)
-    throw new Fault(
+    throw new KontikiError(
       'CLI_MEMBER',
       `${node.name} is still a member; remove it first ('kontiki member remove ${node.name}'), or leave out --anew`,
       'never',
@@ -75,7 +75,7 @@ export async function startCommand(args: string[]): Promise<number> {
   let unready = 'it does not answer';
   const caughtUp = async (): Promise<true | undefined> => {
     if (runningNodePid(layout, node.name) === undefined) {
-      throw new Fault(
+      throw new KontikiError(
         'CLI_NODE_DIED',
         `${node.name} exited while starting; last log lines (${layout.log(node.name)}):\n${readNodeLogTail(layout, node.name)}`,
         'never',
@@ -87,10 +87,15 @@ export async function startCommand(args: string[]): Promise<number> {
     return own?.ready ? true : undefined;
   };
   await waitFor(`${node.name} catching up`, START_DEADLINE_MS, caughtUp).catch((error: unknown) => {
-    if (!isFault(error, 'CLI_TIMEOUT')) throw error;
+    if (!isKontikiError(error, 'CLI_TIMEOUT')) throw error;
     const after = `within ${START_DEADLINE_MS / 1000} s: ${unready}`;
     const message = `${node.name} runs (pid ${pid}) and keeps trying, but was not ready ${after}`;
-    throw new Fault('CLI_TIMEOUT', `${message}; see ${layout.log(node.name)} and 'kontiki status'`, 'later', error);
+    throw new KontikiError(
+      'CLI_TIMEOUT',
+      `${message}; see ${layout.log(node.name)} and 'kontiki status'`,
+      'later',
+      error,
+    );
   });
   console.log(`${node.name} is ready (pid ${pid})   ${((performance.now() - started) / 1000).toFixed(1)} s`);
   return 0;
@@ -112,7 +117,7 @@ export async function killLeaderCommand(args: string[]): Promise<number> {
   const before = await fetchClusterStatus(layout, shape);
   const leader = before.nodes.find((node) => node.name === before.leader);
   if (!leader || leader.pid === null) {
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NO_LEADER',
       `there is no leader to kill; 'kontiki status' shows the state of each node`,
       'later',
@@ -135,7 +140,7 @@ export async function killLeaderCommand(args: string[]): Promise<number> {
   );
   if (2 * stopped.length >= before.voters.length) {
     const message = `no leader can be elected, and the cluster takes no changes: ${stopped.length} of ${before.voters.length} voters are down (${stopped.join(', ')})`;
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NO_LEADER',
       `${message}; 'kontiki start ${leader.name}${dataFlagSuffix(layout.directory)}' brings one back`,
       'later',
@@ -145,9 +150,9 @@ export async function killLeaderCommand(args: string[]): Promise<number> {
     const status = await fetchClusterStatus(layout, shape);
     return status.leader !== null && status.leader !== leader.name ? status : undefined;
   }).catch((error: unknown) => {
-    if (!isFault(error, 'CLI_TIMEOUT')) throw error;
+    if (!isKontikiError(error, 'CLI_TIMEOUT')) throw error;
     const message = `no new leader within ${START_DEADLINE_MS / 1000} s: too few voters are left`;
-    throw new Fault('CLI_TIMEOUT', `${message}; 'kontiki start ${leader.name}' brings one back`, 'later', error);
+    throw new KontikiError('CLI_TIMEOUT', `${message}; 'kontiki start ${leader.name}' brings one back`, 'later', error);
   });
   console.log(`${after.leader} leads term ${after.term} after ${((performance.now() - killed) / 1000).toFixed(2)} s`);
   const warning = 2 * (stopped.length + 1) >= before.voters.length ? '; until then, one more loss ends the quorum' : '';

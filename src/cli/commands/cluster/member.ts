@@ -8,7 +8,7 @@ import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import { formatTextTable } from '../../help.ts';
 import {
   nodesByReachability,
-  noNodeRespondsFault,
+  noNodeRespondsError,
   readAdminCredentials,
   requestWithFailover,
   sendRequestToNode,
@@ -117,7 +117,7 @@ export async function clusterVersionCommand(args: string[]): Promise<number> {
   const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
   const shape = readClusterTopology(layout);
   const { answers, troubles } = await fetchClusterStatusView(layout, shape);
-  if (answers.size === 0) throw noNodeRespondsFault(layout, shape, whyOf(troubles));
+  if (answers.size === 0) throw noNodeRespondsError(layout, shape, whyOf(troubles));
   const rows = [...answers].map(([name, { replica }]) => ({
     name,
     commandVersion: replica.commandVersion,
@@ -214,7 +214,7 @@ function membersOf(
   shape: ClusterTopology,
   { leader, voice, answers, silent, older, troubles }: ClusterStatusView,
 ): MemberRow[] {
-  if (voice === undefined) throw noNodeRespondsFault(layout, shape, whyOf(troubles));
+  if (voice === undefined) throw noNodeRespondsError(layout, shape, whyOf(troubles));
   const { voters, learners, addresses, progress, commitIndex } = voice.replica;
   return [...voters, ...learners].map((name) => {
     const its = progress[name];

@@ -5,7 +5,7 @@
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -99,7 +99,7 @@ export async function recoverCommand(args: string[]): Promise<number> {
 /**
  * Stops the directory's systemd unit if it is active, and returns it; systemd could otherwise restart even a failing
  * node at any moment.
- * Faults: CLI_CLUSTER_LIVES, so that a node of a working cluster is not stopped needlessly.
+ * @throws CLI_CLUSTER_LIVES, so that a node of a working cluster is not stopped needlessly.
  */
 async function pauseUnit(directory: string, force: boolean): Promise<Supervisor[]> {
   const supervisor = hasNodeIdentity(directory) ? await findSupervisor(directory) : undefined;
@@ -112,7 +112,7 @@ async function pauseUnit(directory: string, force: boolean): Promise<Supervisor[
       cluster.state === 'unknown'
         ? cluster.why
         : `this cluster is running, and ${cluster.leader} leads it, so there is nothing to recover; if this node fails, let it rejoin (see 'A lost disk' in docs/repair.md)`;
-    throw new Fault('CLI_CLUSTER_LIVES', `${message}; to create a second cluster anyway, add --force`, 'never');
+    throw new KontikiError('CLI_CLUSTER_LIVES', `${message}; to create a second cluster anyway, add --force`, 'never');
   }
   await supervisor.stop();
   return [supervisor];
@@ -123,7 +123,7 @@ async function recover(opened: OpenedDataDirectory[], choice: Choice): Promise<n
   const clusters = new Set(opened.map(({ identity }) => identity.clusterId));
   if (clusters.size > 1) {
     const whose = opened.map(({ path, identity }) => `${path} of ${identity.clusterId}`).join(', ');
-    throw new Fault('CLI_FOREIGN', `these are directories of different clusters: ${whose}`, 'never');
+    throw new KontikiError('CLI_FOREIGN', `these are directories of different clusters: ${whose}`, 'never');
   }
   const held: DataDirectoryState<OpenedDataDirectory>[] = [];
   const unread: string[] = [];
@@ -137,7 +137,11 @@ async function recover(opened: OpenedDataDirectory[], choice: Choice): Promise<n
   const best = use === undefined ? mostCompleteDirectory(held) : held.find((one) => one.opened.path === use);
   if (best === undefined) {
     const message = `${use === undefined ? 'no directory can' : `${use} cannot`} be read: ${unread.join('; ')}`;
-    throw new Fault('CLI_NOTHING_LEFT', `${message}. Restore a backup instead ('kontiki snapshot restore')`, 'never');
+    throw new KontikiError(
+      'CLI_NOTHING_LEFT',
+      `${message}. Restore a backup instead ('kontiki snapshot restore')`,
+      'never',
+    );
   }
   const report = buildRecoveryReport(held, unread, best);
   const notes: string[] = [];
@@ -159,8 +163,8 @@ async function recover(opened: OpenedDataDirectory[], choice: Choice): Promise<n
 type PrintLine = (line: string) => void;
 
 /**
- * Decides whether to go ahead and create a new cluster. Faults: CLI_QUORUM_LEFT, CLI_CLUSTER_LIVES, and CLI_WHICH if
- * `--yes` would confirm an unsafe choice.
+ * Decides whether to go ahead and create a new cluster.
+ * @throws CLI_QUORUM_LEFT, CLI_CLUSTER_LIVES, and CLI_WHICH if `--yes` would confirm an unsafe choice.
  */
 async function isWanted(
   found: {
@@ -174,7 +178,8 @@ async function isWanted(
 ): Promise<boolean> {
   const { best, held, unread, isQuorum } = found;
   if (isQuorum && !force) {
-    if (yes) throw new Fault('CLI_QUORUM_LEFT', `${QUORUM_SURVIVES_MESSAGE}; to recover anyway, add --force`, 'never');
+    if (yes)
+      throw new KontikiError('CLI_QUORUM_LEFT', `${QUORUM_SURVIVES_MESSAGE}; to recover anyway, add --force`, 'never');
     return false;
   }
   const cluster = force ? undefined : await observeClusterLiveness(best.opened.path, best.opened.identity);
@@ -183,14 +188,15 @@ async function isWanted(
       cluster.state === 'unknown'
         ? cluster.why
         : `this cluster is still running without these directories, and ${cluster.leader} leads it: start the node again, or let it rejoin (see 'A lost disk' in docs/repair.md)`;
-    if (yes) throw new Fault('CLI_CLUSTER_LIVES', `${lives}; to create a second cluster anyway, add --force`, 'never');
+    if (yes)
+      throw new KontikiError('CLI_CLUSTER_LIVES', `${lives}; to create a second cluster anyway, add --force`, 'never');
     say(`\n${lives}`);
     return false;
   }
   const isOpen = use === undefined && (unread.length > 0 || isRecoveryAmbiguous(best, held));
   if (isOpen) say('\ndamage may hide which directory is newest; choose one with --use DIR');
   if (isOpen && yes)
-    throw new Fault(
+    throw new KontikiError(
       'CLI_WHICH',
       `--yes alone is not enough here; add --use ${quoteShellWord(best.opened.path)}, or another`,
       'never',
@@ -211,7 +217,7 @@ async function beginFrom(
 ): Promise<NonNullable<Outcome['recovered']>> {
   const { path, identity } = best.opened;
   const copy = `${path}.before-recover-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}`;
-  if (existsSync(copy)) throw new Fault('CLI_FILE_EXISTS', `${copy} already exists; move it away`, 'never');
+  if (existsSync(copy)) throw new KontikiError('CLI_FILE_EXISTS', `${copy} already exists; move it away`, 'never');
   // Make a backup copy first, because the next steps modify the original.
   copyDurably(path, copy);
   say(`copied to ${copy}`);

@@ -5,10 +5,10 @@
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasHttpStatus } from '#src/base/http-faults.ts';
+import { hasHttpStatus } from '#src/base/http-errors.ts';
 import { FORMER_INCARNATION_FILE } from '#src/cluster/identity.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { fetchAllNodeStatuses, requestWithFailover } from '#src/local/admin.ts';
 import { nodeApiUrl, clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '#src/local/layout.ts';
 import {
@@ -86,7 +86,7 @@ function joiningOf(target: string): JoinTarget {
   return { server: `https://${host}:${port}`, token };
 }
 
-/** Creates a join token for this node and picks another server to rejoin through. Faults: CLI_ROLE. */
+/** Creates a join token for this node and picks another server to rejoin through. @throws CLI_ROLE. */
 async function ownToken(layout: ClusterFileLayout, role: Role): Promise<JoinTarget> {
   if (role === 'server')
     throw new UsageError(
@@ -96,7 +96,7 @@ async function ownToken(layout: ClusterFileLayout, role: Role): Promise<JoinTarg
   const { answers } = await fetchAllNodeStatuses(layout, shape);
   const other = shape.nodes.slice(1).find(({ name }) => answers.has(name));
   if (other === undefined)
-    throw new Fault(
+    throw new KontikiError(
       'CLI_ROLE',
       'no other server answers, and an agent needs one; let another server join first',
       'later',

@@ -7,7 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import { fileURLToPath } from 'node:url';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { HOW_TO_GET_KUBECTL } from '#src/local/kubectl.ts';
 import type { CommandUsageForm } from '../../usage-forms.ts';
 import { launchCluster, type LaunchedCluster } from '#src/local/launch.cjs';

@@ -6,7 +6,7 @@
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import type { SaveCodeCache } from '#src/host/compiled.ts';
 import { applyInitialManifests } from '../../run/apply.ts';
@@ -69,7 +69,11 @@ async function startAndReply(
     options = parseTestClusterOptions(request.options);
     send(await start(request.directory, options, signal));
   } catch (error) {
-    send({ type: 'failed', message: errorMessageOf(error), code: isFault(error) ? error.code : 'TEST_CLUSTER_START' });
+    send({
+      type: 'failed',
+      message: errorMessageOf(error),
+      code: isKontikiError(error) ? error.code : 'TEST_CLUSTER_START',
+    });
   }
   return options;
 }
@@ -79,7 +83,7 @@ async function start(directory: string, options: TestClusterOptions, signal: Abo
     mkdirSync(directory, { mode: 0o700 });
   } catch (error) {
     const message = `the cluster's directory cannot be created: ${errorMessageOf(error)}; set TMPDIR to a writable folder`;
-    throw new Fault('TEST_CLUSTER_DIRECTORY', message, 'never', error);
+    throw new KontikiError('TEST_CLUSTER_DIRECTORY', message, 'never', error);
   }
   const cluster =
     options.pods === 'real'

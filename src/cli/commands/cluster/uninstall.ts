@@ -4,8 +4,8 @@
  * last.
  * Read next: uninstall/risks.ts (when it refuses), uninstall/remains.ts (what it removes).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { hasHttpStatus } from '#src/base/http-faults.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
+import { hasHttpStatus } from '#src/base/http-errors.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { formatTextTable } from '../../help.ts';
 import { requestWithFailover } from '#src/local/admin.ts';
@@ -34,7 +34,7 @@ export async function uninstallCommand(args: string[]): Promise<number> {
   const isSet = (name: keyof typeof UNINSTALL_FLAGS): boolean => flags.values[name] === true;
   const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', ''));
   const { directory } = layout;
-  if (process.getuid?.() !== 0) throw new Fault('CLI_FORBIDDEN', 'only root can uninstall a node', 'never');
+  if (process.getuid?.() !== 0) throw new KontikiError('CLI_FORBIDDEN', 'only root can uninstall a node', 'never');
   if (pathExistsOrThrow(layout.shapeFile) || pathExistsOrThrow(layout.containerFile))
     throw new UsageError(
       `${directory} is a local cluster; 'kontiki delete --data ${quoteShellWord(directory)}' removes it`,
@@ -60,7 +60,7 @@ export async function uninstallCommand(args: string[]): Promise<number> {
   for (const one of kept) console.log(`it keeps ${one}`);
   for (const risk of risks) console.log(withUserInvocation(`LOSS ${risk}`));
   if (risks.length > 0 && !isSet('force'))
-    throw new Fault('CLI_WOULD_LOSE', 'nothing was changed; to accept these losses, add --force', 'never');
+    throw new KontikiError('CLI_WOULD_LOSE', 'nothing was changed; to accept these losses, add --force', 'never');
   if (isSet('dry-run')) return 0;
   if (!isSet('yes') && !(await promptForConfirmation('remove all this?'))) {
     console.error('nothing was changed; to do it, add --yes');
@@ -87,8 +87,12 @@ export async function uninstallCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-const notClean = (): Fault =>
-  new Fault('CLI_NOT_CLEAN', 'the node is stopped, and its files stay; fix that, and repeat the command', 'later');
+const notClean = (): KontikiError =>
+  new KontikiError(
+    'CLI_NOT_CLEAN',
+    'the node is stopped, and its files stay; fix that, and repeat the command',
+    'later',
+  );
 
 async function leave(layout: ClusterFileLayout, { name }: UninstallMembership, isForced: boolean): Promise<void> {
   const body = { action: 'remove', name, force: true, leaveVolumes: isForced };

@@ -7,7 +7,7 @@
  */
 import { execFile } from 'node:child_process';
 import { join, resolve } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { STORE_COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
@@ -82,7 +82,11 @@ export async function upgradeCommand(args: string[]): Promise<number> {
     goBack();
     await restart();
     await untilReady(layout, formerly, waitMs);
-    throw new Fault('CLI_UPGRADE', `the node runs ${formerly ?? 'the old release'} again; its log says why`, 'never');
+    throw new KontikiError(
+      'CLI_UPGRADE',
+      `the node runs ${formerly ?? 'the old release'} again; its log says why`,
+      'never',
+    );
   }
   const awayMs = performance.now() - beganMs;
   printStep(
@@ -116,12 +120,13 @@ function directoryIn(directory: string): string {
   const what = pathExistsOrThrow(join(directory, 'cluster.json'))
     ? `${directory} is a local cluster: 'kontiki down', replace the program, 'kontiki up'`
     : `${directory} has no node; name its data directory with --data`;
-  throw new Fault('CLI_NO_NODE', what, 'never');
+  throw new KontikiError('CLI_NO_NODE', what, 'never');
 }
 
 /**
  * Checks that the release can read all commands in the node's Raft log. An unresponsive node is assumed to have used
- * the highest command version of the current program. Faults: CLI_DATA_FORMAT.
+ * the highest command version of the current program.
+ * @throws CLI_DATA_FORMAT.
  */
 export function requireReleaseCanReadRaftLog(
   release: ReleaseFile,
@@ -131,19 +136,20 @@ export function requireReleaseCanReadRaftLog(
   if (release.commandVersionMax >= used) return;
   const message = `${release.version} reads command versions up to ${release.commandVersionMax}, and the data of this node has version ${used}`;
   const remedy = `${formatDowngradeCommands(used, release.commandVersionMax)} first; see 'Downgrade' in docs/upgrade.md`;
-  throw new Fault('CLI_DATA_FORMAT', `${message}; ${remedy}`, 'never');
+  throw new KontikiError('CLI_DATA_FORMAT', `${message}; ${remedy}`, 'never');
 }
 
 /**
  * Returns a function that restarts the node, through its systemd unit or in the way that `kontiki up --host` and
- * `kontiki join` started it. Faults: CLI_NO_RESTART, KEY_FILE.
+ * `kontiki join` started it.
+ * @throws CLI_NO_RESTART, KEY_FILE.
  */
 async function restarterOf({ directory }: ClusterFileLayout, program: string): Promise<() => Promise<void>> {
   const unit = (await findSupervisor(directory))?.unit;
   if (unit !== undefined) return async () => await restartSystemdUnit(unit);
   if (!hasBackgroundNode(directory)) {
     const message = `the node in ${directory} was started by hand, or does not run: no systemd unit can restart it`;
-    throw new Fault(
+    throw new KontikiError(
       'CLI_NO_RESTART',
       `${message}; stop it and replace the program; then ${nodeStartAdvice(directory)}`,
       'never',
@@ -164,7 +170,7 @@ async function call(program: string, args: string[]): Promise<void> {
   await new Promise<void>((done, fail) => {
     execFile(program, args, { timeout: COMMAND_MS }, (error, _stdout, stderr) => {
       if (error === null) done();
-      else fail(new Fault('CLI_RESTART', stderr.trim() || error.message, 'later', error));
+      else fail(new KontikiError('CLI_RESTART', stderr.trim() || error.message, 'later', error));
     });
   });
 }
@@ -179,6 +185,6 @@ async function untilReady(layout: ClusterFileLayout, version: string | undefined
       return status?.ready === true && (version === undefined || running === version) ? true : undefined;
     });
   } catch (error) {
-    throw new Fault('CLI_TIMEOUT', `${errorMessageOf(error)}: ${last}`, 'later', error);
+    throw new KontikiError('CLI_TIMEOUT', `${errorMessageOf(error)}: ${last}`, 'later', error);
   }
 }

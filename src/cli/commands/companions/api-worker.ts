@@ -11,7 +11,7 @@ import { createUnixSocketForwarder } from '#src/drivers/http/unix-socket-forward
 import { createRandom } from '#src/drivers/random.ts';
 import { startIdleGc } from '#src/host/idle-gc.ts';
 import { createApiWorker, type ToApiWorker } from '#src/node/api-workers/worker.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { UsageError } from '../../usage.ts';
 
 export async function apiWorkerCommand(): Promise<number> {

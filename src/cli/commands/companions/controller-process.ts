@@ -2,7 +2,7 @@
  * `kontiki controller-process`: runs the leader's controllers on another CPU core. The leader starts this process and
  * communicates with it over a private socket.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createJwtSignatureVerifier } from '#src/drivers/crypto/web-keys.ts';

@@ -11,7 +11,7 @@ import { connectToParent } from '#src/drivers/confinement/channel.ts';
 import { socketHandover } from '#src/drivers/socket-handover.ts';
 import { startIdleGc } from '#src/host/idle-gc.ts';
 import { waitForNewDirectoryLockHolder } from '#src/host/waiting-proxy.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { UsageError } from '../../usage.ts';
 
 export async function ingressCommand(): Promise<number> {

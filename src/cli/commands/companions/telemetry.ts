@@ -6,7 +6,7 @@
 import { createClock } from '#src/drivers/clock.ts';
 import { connectToParent } from '#src/drivers/confinement/channel.ts';
 import { startIdleGc } from '#src/host/idle-gc.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { MessageToTelemetry } from '#src/telemetry/messages.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
 import { UsageError } from '../../usage.ts';

@@ -7,7 +7,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { readFileSync } from 'node:fs';
 import { constants, setPriority, totalmem } from 'node:os';
 import { resolve } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { loadFfi } from '#src/drivers/system/ffi.ts';
 import { VOLUME_THREAD_POOL_SIZE } from '#src/drivers/volume-disk.ts';
 import { programReleaseId } from '#src/host/commit.ts';

@@ -1,7 +1,7 @@
 /** `kontiki actors`: the live actors of every node, with their state, last decision and last transitions. */
 import { describeLifecycleState, describeStateMachineDecision } from '#src/base/state-texts.ts';
 import { formatTransitionStep } from '#src/health/why/print.ts';
-import { noNodeRespondsFault, readAdminCredentials, sendRequestToNode } from '#src/local/admin.ts';
+import { noNodeRespondsError, readAdminCredentials, sendRequestToNode } from '#src/local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '#src/local/layout.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, readTextFlag } from '../../usage.ts';
 
@@ -45,7 +45,7 @@ export async function actorsCommand(args: string[]): Promise<number> {
     console.log(JSON.stringify({ actors: rows }, null, 2));
     return isSilent ? 1 : 0;
   }
-  if (isSilent) throw noNodeRespondsFault(layout, shape);
+  if (isSilent) throw noNodeRespondsError(layout, shape);
   for (const row of rows) {
     console.log(
       `${row.node}  ${row.kind} ${row.namespace ? `${row.namespace}/` : ''}${row.name}  ${describeActorState(row)}${row.waitsFor ? `  waits for ${row.waitsFor}` : ''}`,

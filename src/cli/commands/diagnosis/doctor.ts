@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { DoctorReport } from '#src/health/examination.ts';
-import { isFault, type Fault, errorMessageOf } from '#src/base/fault.ts';
+import { isKontikiError, type KontikiError, errorMessageOf } from '#src/base/errors.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
@@ -29,7 +29,7 @@ import { fetchClusterStatus, type ClusterStatus } from './status.ts';
 const TIMEOUT_MS = 60_000;
 const OWN_TIMEOUT_MS = 10_000;
 const HERE = 'this machine';
-/** Fault codes which mean that no node can be queried. The command then examines this machine itself. */
+/** Error codes which mean that no node can be queried. The command then examines this machine itself. */
 const ALONE = ['CLI_NO_CLUSTER', 'CLI_NO_ANSWER', 'CLI_NO_KUBECONFIG', 'CLI_AGENT'];
 
 export const DOCTOR_FLAGS = {
@@ -81,7 +81,7 @@ async function examined(layout: ClusterFileLayout): Promise<{ nodes: DoctorRepor
     if (here !== undefined) return { nodes: { ...withoutPathsTo(own, nodes), [own]: here }, own };
     return { nodes, own };
   } catch (error) {
-    if (!isFault(error) || !ALONE.includes(error.code)) throw error;
+    if (!isKontikiError(error) || !ALONE.includes(error.code)) throw error;
     const isExplained = here !== undefined && error.code === 'CLI_NO_CLUSTER';
     const cluster = isExplained || error.code === 'CLI_AGENT' ? [] : [clusterFinding(error)];
     const findings = [...cluster, ...(here ?? (await examineAlone(layout)))];
@@ -167,7 +167,7 @@ function lastKnown({ directory }: ClusterFileLayout): DoctorReport['nodes'] {
  * Converts the reason why no node could be queried into a `kontiki doctor` result. Having no cluster is not an error,
  * because machines are also examined before a cluster is created.
  */
-const clusterFinding = ({ code, message }: Fault): DiagnosticFinding =>
+const clusterFinding = ({ code, message }: KontikiError): DiagnosticFinding =>
   code === 'CLI_NO_CLUSTER'
     ? { check: 'cluster', level: 'ok', measured: 'none yet; these are the results for this machine' }
     : { check: 'cluster', level: 'error', measured: message };

@@ -3,7 +3,7 @@
  * together with the events of their Pods.
  */
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { LogSearchEntry } from '#src/telemetry/log-entries.ts';
 import { LOG_QUERY_LINES_DEFAULT } from '#src/telemetry/log-query.ts';
 import { openStreamWithFailover, requestWithFailover } from '#src/local/admin.ts';
@@ -173,7 +173,7 @@ function printerOf({ values }: ParsedFlags): (entry: LogSearchEntry | (Away & { 
 
 const warnMissing = ({ node, why }: Away): void => console.error(`the lines of ${node} are missing: ${why}`);
 
-/** Prints log entries as they are streamed. Faults: CLI_REFUSED; HTTP_UNREACHABLE if the node becomes unreachable. */
+/** Prints log entries as they are streamed. @throws CLI_REFUSED; HTTP_UNREACHABLE if the node becomes unreachable. */
 async function follow(answer: HttpStreamingResponse, print: (entry: LogSearchEntry) => void): Promise<void> {
   const decoder = new TextDecoder();
   let rest = '';
@@ -184,7 +184,7 @@ async function follow(answer: HttpStreamingResponse, print: (entry: LogSearchEnt
     else rest = [...lines, rest].join('\n');
   }
   if (answer.status === 200)
-    throw new Fault('CLI_NO_ANSWER', 'the node closed the stream; run the command again', 'later');
+    throw new KontikiError('CLI_NO_ANSWER', 'the node closed the stream; run the command again', 'later');
   const { message } = JSON.parse(rest) as { message?: string };
-  throw new Fault('CLI_REFUSED', message ?? `status ${answer.status}`, 'never');
+  throw new KontikiError('CLI_REFUSED', message ?? `status ${answer.status}`, 'never');
 }

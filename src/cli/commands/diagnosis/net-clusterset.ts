@@ -17,7 +17,7 @@ import {
   type NetworkFlowVerdict,
 } from '#src/network/explain-flow.ts';
 import type { RemoteClusterFlow } from '#src/node/federation/federation-reach.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { UsageError } from '../../usage.ts';
 
 /** Sends a GET request to this cluster's API and returns the response body. */

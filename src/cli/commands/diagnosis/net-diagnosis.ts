@@ -1,6 +1,6 @@
 /** Adds the diagnosis of `kontiki why` to a verdict of `kontiki net why`, which by itself knows only what is configured. */
 import { formatTime } from '#src/api/object.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { ObjectIssue } from '#src/health/answers/answers.ts';
 import { formatDiagnosisHeadline, formatUnobserved } from '#src/health/why/print.ts';
 import type { CauseChainExplanation } from '#src/health/why/read-objects.ts';
@@ -28,7 +28,7 @@ export async function withDiagnosis(
   try {
     explanation = (await get(`/cluster/v1/why?${new URLSearchParams(query).toString()}`)) as CauseChainExplanation;
   } catch (error) {
-    if (!isFault(error, 'CLI_REFUSED')) throw error;
+    if (!isKontikiError(error, 'CLI_REFUSED')) throw error;
     return { passes, decides, steps: [...verdict.steps, `nothing was observed: ${error.message}`] };
   }
   const { chain, diagnosis, unobserved = [] } = explanation;
@@ -57,7 +57,7 @@ export function narrowingGetter(get: ApiGetter, namespaces: readonly string[], n
       return await get(path);
     } catch (error) {
       const [, prefix, resource = ''] = /^(\/api\/v1|\/apis\/[^/]+\/[^/]+)\/([a-z]+)$/.exec(path) ?? [];
-      if (prefix === undefined || !isFault(error, 'CLI_REFUSED')) throw error;
+      if (prefix === undefined || !isKontikiError(error, 'CLI_REFUSED')) throw error;
       if (CLUSTER_SCOPED.includes(resource)) {
         narrowed.add(resource);
         const own = namespaces.map((name) => ({ metadata: { name, labels: { 'kubernetes.io/metadata.name': name } } }));

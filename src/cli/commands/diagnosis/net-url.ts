@@ -10,7 +10,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { secretKeysOfIngress } from '#src/network/ingress/annotations.ts';
 import { INGRESS_CONTROLLER_NAME, ingressClassNameOf, isOwnIngress } from '#src/network/ingress/classes.ts';
 import { GATEWAY_API_GROUP } from '#src/network/ingress/gateway/objects.ts';
@@ -282,7 +282,7 @@ async function listIfAllowed<T extends KubeObject>(get: ApiGetter, path: string)
   try {
     return ((await get(path)) as { items: T[] }).items;
   } catch (error) {
-    if (isFault(error, 'CLI_REFUSED')) return undefined;
+    if (isKontikiError(error, 'CLI_REFUSED')) return undefined;
     throw error;
   }
 }
@@ -308,7 +308,7 @@ export async function readObjectsByName<T extends KubeObject>(
       const [object] = ((await get(path)) as { items: T[] }).items;
       if (object !== undefined) found.set(key, object);
     } catch (error) {
-      if (!isFault(error, 'CLI_REFUSED')) throw error;
+      if (!isKontikiError(error, 'CLI_REFUSED')) throw error;
       found.set(key, hidden);
     }
   }

@@ -1,5 +1,5 @@
 /** `kontiki status`: shows what the nodes report about the cluster. The exit code is 0 only when they agree on a leader. */
-import { hasHttpStatus } from '#src/base/http-faults.ts';
+import { hasHttpStatus } from '#src/base/http-errors.ts';
 import { findCurrentMember, lastRemovedMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { describePoorLinks } from '#src/cluster/poor-links.ts';
 import { describeSlowMemberDisks } from '#src/cluster/slow-leader.ts';
@@ -16,7 +16,7 @@ import { formatTextTable } from '../../help.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { isDegradedMachineIssue } from '#src/health/why/machine-causes.ts';
 import {
-  noNodeRespondsFault,
+  noNodeRespondsError,
   readRequestCredentials,
   requestWithFailover,
   sendRequestToNode,
@@ -177,7 +177,7 @@ function survivalFrom({ voice, silent, older }: ClusterStatusView, leader: strin
 
 function outageOf(layout: ClusterFileLayout, shape: ClusterTopology, { answers, troubles }: ClusterStatusView): string {
   if (answers.size > 0) return 'no leader is known at the moment; ask again in a few seconds';
-  return noNodeRespondsFault(
+  return noNodeRespondsError(
     layout,
     shape,
     [...troubles].map(([name, why]) => `${name}: ${why}`),

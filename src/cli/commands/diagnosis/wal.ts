@@ -3,7 +3,7 @@
  */
 import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import { decodeConfiguration } from '#src/consensus/raft/configuration.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { decodeStoreCommand } from '#src/consensus/store/codec.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { walSegmentFileName } from '#src/consensus/wal/names.ts';
@@ -162,7 +162,7 @@ async function verify(args: string[]): Promise<number> {
     else if (log.sound !== undefined) printLog(log.sound);
     return printDamage(opened, log);
   } catch (error) {
-    if (!isFault(error, 'WAL_CORRUPT') && !isFault(error, 'DISK_NOT_FOUND')) throw error;
+    if (!isKontikiError(error, 'WAL_CORRUPT') && !isKontikiError(error, 'DISK_NOT_FOUND')) throw error;
     if (isJson) console.log(JSON.stringify({ sound: false, trouble: error.message }, null, 2));
     console.error(`damaged: ${error.message}\n${remedyOf(opened.path)}`);
     return 1;

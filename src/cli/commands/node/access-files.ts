@@ -1,15 +1,16 @@
 /** Replaces file references in the `authentication` and `authorization` settings with the files' contents. */
-import { errorMessageOf, type Fault } from '#src/base/fault.ts';
+import { errorMessageOf, type KontikiError } from '#src/base/errors.ts';
 import { invalidFieldError } from '#src/base/validators.ts';
 import { readTextFile } from '#src/host/user-files.ts';
-import { InvalidSettingFault } from '#src/node/settings/setting-row.ts';
+import { InvalidSettingError } from '#src/node/settings/setting-row.ts';
 import { readKubeconfigCredentials } from '../../local/user-kubeconfig.ts';
 
 type Fields = Record<string, unknown>;
 
 /**
  * Returns the settings with the referenced files inlined. Errors in other settings are reported later, by the code that
- * reads them. Faults: CONFIG_INVALID.
+ * reads them.
+ * @throws CONFIG_INVALID.
  */
 export function inlineAuthSettingsFiles(settings: unknown): unknown {
   const caFile = inlined(
@@ -52,8 +53,8 @@ function inlined(
   const inner = outer?.[part] as Fields | undefined;
   const file = inner?.[name];
   if (file === undefined) return settings;
-  const wrong = (reason: string, error?: unknown): Fault =>
-    new InvalidSettingFault(invalidFieldError(`${section}.${part}.${name}`, file, want + reason), error);
+  const wrong = (reason: string, error?: unknown): KontikiError =>
+    new InvalidSettingError(invalidFieldError(`${section}.${part}.${name}`, file, want + reason), error);
   if (typeof file !== 'string' || file === '') throw wrong('');
   const { [name]: _file, ...others } = inner ?? {};
   try {

@@ -4,10 +4,10 @@
  */
 import { isMap, isScalar, type Document, type LineCounter } from 'yaml';
 import { parseNodeConfig } from '#src/node/settings/config.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { readSettingsDocument } from '#src/host/user-files.ts';
 import { addressRangeSettingMistakes } from '#src/node/settings/range-conflicts.ts';
-import { InvalidSettingFault } from '#src/node/settings/setting-row.ts';
+import { InvalidSettingError } from '#src/node/settings/setting-row.ts';
 import { inlineSettingsFiles } from './node-settings.ts';
 import { JSON_FLAG, readFlags, requireSubcommand } from '../../usage.ts';
 
@@ -85,9 +85,9 @@ function firstIn(settings: unknown): Finding | undefined {
     const { ranges } = parseNodeConfig(inlineSettingsFiles(settings, { values: {}, positionals: [] }));
     return addressRangeSettingMistakes(ranges)[0];
   } catch (error) {
-    if (isFault(error, 'AUDIT_POLICY')) return { field: 'audit.policyFile', message: error.message };
-    if (!isFault(error, 'CONFIG_INVALID')) throw error;
-    return { field: error instanceof InvalidSettingFault ? error.field : '', message: error.message };
+    if (isKontikiError(error, 'AUDIT_POLICY')) return { field: 'audit.policyFile', message: error.message };
+    if (!isKontikiError(error, 'CONFIG_INVALID')) throw error;
+    return { field: error instanceof InvalidSettingError ? error.field : '', message: error.message };
   }
 }
 

@@ -4,10 +4,10 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf, type Fault } from '#src/base/fault.ts';
+import { errorMessageOf, type KontikiError } from '#src/base/errors.ts';
 import { InvalidFieldError } from '#src/base/validators.ts';
 import { readSettingsFile, readTextFile } from '#src/host/user-files.ts';
-import { InvalidSettingFault } from '#src/node/settings/setting-row.ts';
+import { InvalidSettingError } from '#src/node/settings/setting-row.ts';
 import type { CommandUsageForms } from '../../usage-forms.ts';
 import { type FlagTable, type ParsedFlags, readTextFlag, UsageError } from '../../usage.ts';
 import { inlineAuthSettingsFiles } from './access-files.ts';
@@ -71,7 +71,7 @@ export const nodeUsageForms = (command: 'server' | 'agent'): CommandUsageForms =
   },
 ];
 
-/** The settings that `kontiki server` was given, complete and not yet validated. Faults: UsageError, CONFIG_INVALID. */
+/** The settings that `kontiki server` was given, complete and not yet validated. @throws UsageError, CONFIG_INVALID. */
 export function readNodeSettings(flags: ParsedFlags, data: string): unknown {
   const file = readTextFlag(flags, 'config', '');
   return inlineSettingsFiles(file === '' ? settingsOfFlags(flags, data) : settingsOfFile(flags, file), flags, data);
@@ -144,7 +144,8 @@ function withJoinToken(settings: unknown, data: string | undefined): unknown {
   const given = settings as { join?: { tokenFile?: unknown; token?: unknown } } | null;
   const { tokenFile, ...joining } = given?.join ?? {};
   if (tokenFile === undefined) return settings;
-  const wrong = (why: string, error?: unknown): Fault => invalidFileFault('join.tokenFile', tokenFile, why, error);
+  const wrong = (why: string, error?: unknown): KontikiError =>
+    invalidFileError('join.tokenFile', tokenFile, why, error);
   if (typeof tokenFile !== 'string' || tokenFile === '') throw wrong('it must be a file with the join token');
   if (joining.token !== undefined) throw wrong("it cannot be combined with 'join.token'");
   try {
@@ -173,9 +174,9 @@ function withAuditPolicy(settings: unknown, flags: ParsedFlags): unknown {
   try {
     return { ...given, audit: { ...audit, policy: readSettingsFile(file, 'the audit policy') } };
   } catch (error) {
-    throw flag === '' ? invalidFileFault('audit.policyFile', file, errorMessageOf(error), error) : error;
+    throw flag === '' ? invalidFileError('audit.policyFile', file, errorMessageOf(error), error) : error;
   }
 }
 
-const invalidFileFault = (field: string, file: unknown, why: string, cause: unknown): Fault =>
-  new InvalidSettingFault(new InvalidFieldError(field, `is ${JSON.stringify(file)}; ${why}`), cause);
+const invalidFileError = (field: string, file: unknown, why: string, cause: unknown): KontikiError =>
+  new InvalidSettingError(new InvalidFieldError(field, `is ${JSON.stringify(file)}; ${why}`), cause);

@@ -14,8 +14,8 @@ import { readFlags, readTextFlag, UsageError, type ParsedFlags } from '../../usa
 import { NODE_CONFIG_FILE_FLAGS, NODE_INLINE_FLAGS, readNodeSettings } from './node-settings.ts';
 
 /**
- * Builds a node's start options from the command line. Faults: UsageError, CONFIG_INVALID, and the faults for addresses
- * that this machine does not have.
+ * Builds a node's start options from the command line.
+ * @throws UsageError, CONFIG_INVALID, and the faults for addresses that this machine does not have.
  */
 export async function readNodeStartOptions(args: string[], role?: 'agent'): Promise<NodeProcessOptions> {
   const flags = readFlags(args, { ...NODE_INLINE_FLAGS, ...NODE_CONFIG_FILE_FLAGS });

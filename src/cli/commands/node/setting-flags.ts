@@ -1,5 +1,5 @@
 /** The flags that give a node setting. Their rows in the table of settings define them. */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { flattenSettingRows } from '#src/node/settings/setting-row.ts';
 import { NODE_SETTING_ROWS } from '#src/node/settings/setting-table.ts';
 import { type FlagDefinition, type ParsedFlags, readChoiceFlag, readIntegerFlag, readTextFlag } from '../../usage.ts';
@@ -23,8 +23,8 @@ export function settingFlags<Name extends string>(...names: Name[]): Record<Name
 }
 
 /**
- * Returns the settings that the given flags stand for, in the form of a settings file. Faults: UsageError for an invalid
- * number or choice; other values are validated with the settings.
+ * Returns the settings that the given flags stand for, in the form of a settings file.
+ * @throws UsageError for an invalid number or choice; other values are validated with the settings.
  */
 export function readSettingFlags(flags: ParsedFlags): Record<string, unknown> {
   const settings: Record<string, unknown> = {};

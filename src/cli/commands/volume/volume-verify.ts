@@ -1,6 +1,6 @@
 /** `kontiki volume verify`: asks the writer of a volume to compare its in-sync copies, and waits for the result. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
 import { isVolumeVerifyPending, type VolumeCopyMismatch, type VolumeView } from '#src/volumes/record.ts';
@@ -48,7 +48,7 @@ export async function verifyVolumeCopies(
   return failure === undefined ? 0 : 1;
 }
 
-/** Prints progress until `progressOf` reports none. Faults: VOLUME_COPIES. */
+/** Prints progress until `progressOf` reports none. @throws VOLUME_COPIES. */
 async function follow(
   claim: string,
   ask: Ask,
@@ -65,7 +65,7 @@ async function follow(
       shown = text;
       shownMs = performance.now();
     } else if (performance.now() - shownMs > STALL_MS)
-      throw new Fault(
+      throw new KontikiError(
         'VOLUME_COPIES',
         `no progress for ${STALL_MS / 60_000} minutes (${text}). All nodes with replicas must answer and run this release: see 'kontiki status', and repeat the command`,
         'later',

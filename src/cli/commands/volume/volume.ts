@@ -13,7 +13,7 @@ import { chooseCluster } from '../../local/chosen-cluster.ts';
 import { readClusterTopology, type ClusterFileLayout, type ClusterTopology } from '#src/local/layout.ts';
 import { withUserInvocation } from '#src/local/self.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, UsageError } from '../../usage.ts';
 import type { CommandUsageForms } from '../../usage-forms.ts';
 import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
@@ -197,7 +197,7 @@ async function changeCopies(
     // data, whatever the flags.
     const hasOther = volume.copies.some(({ node, state, isThere }) => node !== first && state === 'whole' && isThere);
     if (lastSnapshots.length === 0 || given.isForced || !hasOther) return await ask(removal);
-    throw new Fault(
+    throw new KontikiError(
       'VOLUME_COPIES',
       `only ${first} has the snapshot ${lastSnapshots.join(' and ')}: 'kontiki volume move' moves it too, and --force loses it`,
       'never',
@@ -210,7 +210,7 @@ async function changeCopies(
   for (let shown = '', shownMs = performance.now(); ; volume = findVolumeByName(claim, (await ask()).volumes)) {
     const copy = copyOn(second);
     if (copy === undefined)
-      throw new Fault(
+      throw new KontikiError(
         'VOLUME_COPIES',
         `the replica on ${second} was removed meanwhile; the replica on ${first} is kept`,
         'never',
@@ -221,7 +221,7 @@ async function changeCopies(
       console.error(text);
       [shown, shownMs] = [text, performance.now()];
     } else if (performance.now() - shownMs > STILL_MS)
-      throw new Fault(
+      throw new KontikiError(
         'VOLUME_COPIES',
         `the replica on ${second} has received no data for ${STILL_MS / 60_000} minutes; the replica on ${first} is kept: see 'kontiki status', and repeat the command`,
         'later',

@@ -39,7 +39,7 @@ import { playAndJudgeVariant } from '#src/lab/real/application/one-run.ts';
 import type { ApplicationSetup } from '#src/lab/real/application/testbed.ts';
 import { SPREAD_FLAG_NAMES } from '../spread/flags.ts';
 
-/** Faults: UsageError, LAB_FILE. */
+/** @throws UsageError, LAB_FILE. */
 export function loadApplicationExperiment(path: string): ApplicationExperiment {
   return readApplicationExperiment(path, readExperimentFileText(path), (name) => {
     const place = resolve(dirname(path), name);
@@ -52,7 +52,7 @@ export function loadApplicationExperiment(path: string): ApplicationExperiment {
 /** The file in a finding's folder that `lab replay` reads. */
 export const APPLICATION_FINDING_FILE = 'finding.json';
 
-/** Returns the exit code. Faults: UsageError, LAB_FILE. */
+/** Returns the exit code. @throws UsageError, LAB_FILE. */
 export async function applicationExperimentCommand(
   path: string,
   flags: ParsedFlags,

@@ -1,7 +1,7 @@
 /** The files of other tools that people give to `kontiki lab try`. Those of Chaos Mesh are read, and the others get a way to go on. */
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { manifestFilesIn, readTextFile } from '#src/host/user-files.ts';
@@ -22,7 +22,7 @@ function documentsOf(path: string): unknown[] {
 
 const isCompose = (document: unknown): boolean => isRecord(document) && 'services' in document && !('kind' in document);
 
-/** Faults: UsageError. */
+/** @throws UsageError. */
 export function refuseForeignInputs(words: readonly string[]): void {
   for (const word of words) {
     if (/^(?!https?:)[a-z]+:\/\//.test(word))
@@ -40,7 +40,7 @@ export function refuseForeignInputs(words: readonly string[]): void {
   }
 }
 
-/** `others` are the sources of the application. A folder that has both is taken file by file. Faults: UsageError. */
+/** `others` are the sources of the application. A folder that has both is taken file by file. @throws UsageError. */
 export function readChaosMeshFiles(sources: readonly string[]): {
   faults?: object[];
   notes: string[];

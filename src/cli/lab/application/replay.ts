@@ -8,7 +8,7 @@ import { APPLICATION_FINDING_FILE, loadApplicationExperiment, playApplicationFil
 import { APPLICATION_RUN_FLAGS } from './flags.ts';
 import { injectsFaults } from '#src/lab/application/experiment.ts';
 
-/** Returns the exit code, or undefined if `path` is no such finding. Faults: UsageError, LAB_FILE. */
+/** Returns the exit code, or undefined if `path` is no such finding. @throws UsageError, LAB_FILE. */
 export async function replayApplicationFinding(
   path: string,
   flags: ParsedFlags,

@@ -1,7 +1,7 @@
 /** The folder into which `kontiki lab try` writes its experiment. */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { type ParsedFlags, readFlags, readTextFlag, UsageError } from '../../usage.ts';
 import { APPLICATION_RUN_FLAGS } from './flags.ts';
@@ -18,7 +18,7 @@ export interface WrittenTrial {
 /** Returns the texts by the names of their files. */
 type TrialFiles = (folder: string) => ReadonlyMap<string, string>;
 
-/** Faults: UsageError. */
+/** @throws UsageError. */
 export async function writeTrialFolder(flags: ParsedFlags, title: string, filesIn: TrialFiles): Promise<WrittenTrial> {
   const folder = chooseFolder(flags, title, filesIn);
   try {

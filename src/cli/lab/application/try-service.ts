@@ -51,7 +51,7 @@ export const isServiceTrial = (positionals: readonly string[]): boolean =>
   positionals.some((word) => /^[a-z]+:\/\//.test(word)) ||
   (existsSync(positionals[0] ?? '') && positionals[1]?.startsWith('/') !== true);
 
-/** Faults: UsageError. */
+/** @throws UsageError. */
 export function writeServiceTrial(words: string[]): Promise<WrittenTrial> {
   const flags = readFlags(words, LAB_TRY_SERVICE_FLAGS, 'any');
   refuseForeignInputs(flags.positionals);

@@ -53,7 +53,7 @@ export const LAB_TRY_FLAGS = {
   ...VERDICT_FLAGS,
 } as const;
 
-/** Faults: UsageError. */
+/** @throws UsageError. */
 export async function writeImageTrial(words: string[]): Promise<WrittenTrial> {
   const end = words.includes('--') ? words.indexOf('--') : words.length;
   const flags = readFlags(words.slice(0, end), LAB_TRY_FLAGS, 'any');

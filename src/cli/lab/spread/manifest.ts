@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { KONTIKI_VERSION } from '#src/node/version.ts';
@@ -35,7 +35,7 @@ function hashCheckout(): string | undefined {
   return hash.digest('hex');
 }
 
-/** Faults: UsageError. */
+/** @throws UsageError. */
 export function readResultsManifest(folder: string): ResultsManifest {
   const path = join(folder, RESULTS_MANIFEST_FILE);
   let found: Partial<ResultsManifest> | null;

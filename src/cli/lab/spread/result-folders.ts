@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 // oxlint-disable-next-line kontiki/whole-files -- `writeWhole` syncs a draft and renames it; the usual helper takes one writer only
 import { existsSync, globSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { RunKey, RunStore } from '#src/lab/spread/run-store.ts';
 import { describeMissingRuns, parseShard, type Shard, shardNumberOf, SHARDS_MAX } from '#src/lab/spread/shard.ts';
@@ -37,7 +37,7 @@ export class ResultFolders<Run extends object> implements RunStore<Run> {
   #included = 0;
   #written = 0;
 
-  /** Returns undefined if no flag names a folder. Faults: UsageError, CLI_CANNOT_WRITE. */
+  /** Returns undefined if no flag names a folder. @throws UsageError, CLI_CANNOT_WRITE. */
   static open<Run extends object>(
     flags: ParsedFlags,
     inputsOf: () => ResultsManifest['inputs'],
@@ -121,7 +121,7 @@ export class ResultFolders<Run extends object> implements RunStore<Run> {
     });
   }
 
-  /** Faults: CLI_CANNOT_WRITE. */
+  /** @throws CLI_CANNOT_WRITE. */
   write({ name }: RunKey, run: Run): void {
     assert(!this.isMerge, 'a merge plays nothing');
     writeWhole(join(this.#folders[0]!, `${name}.json`), `${JSON.stringify(run)}\n`);
@@ -183,7 +183,7 @@ function writeWhole(path: string, text: string, move: (from: string, to: string)
     move(draft, path);
   } catch (error) {
     const message = `${path} cannot be written: ${errorMessageOf(error)}; once it can, the same command goes on`;
-    throw new Fault('CLI_CANNOT_WRITE', message, 'later', error);
+    throw new KontikiError('CLI_CANNOT_WRITE', message, 'later', error);
   } finally {
     if (existsSync(draft)) rmSync(draft);
   }

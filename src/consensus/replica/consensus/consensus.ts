@@ -7,7 +7,7 @@
 import { configurationMembers, hasQuorum } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { ConfigurationChange, NodeId, RaftEntry, RaftMessage } from '#src/consensus/raft/types.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isSetVersionCommand } from '#src/consensus/store/codec.ts';
 import type { ReplicaContext } from '../parts.ts';
 import { validateRaftMessage } from '../message-validation.ts';
@@ -200,14 +200,14 @@ export class RaftDriver {
     if (proposal.reason === 'notLeader') throw this.notLeader();
     const whom = change.type === 'setVoters' ? change.voters.join(', ') : change.id;
     const message = `cannot ${change.type} ${whom} now (${proposal.reason}); try again when it is done`;
-    throw new Fault('REPLICA_CHANGE_IN_FLIGHT', message, 'later');
+    throw new KontikiError('REPLICA_CHANGE_IN_FLIGHT', message, 'later');
   }
 
   /** Creates the fault for a request that only the leader can handle. */
-  notLeader(): Fault {
+  notLeader(): KontikiError {
     const { id, leader, currentTerm, role } = this.#raft;
     const who = leader === undefined || leader === id ? 'no other leader is known' : `the leader is ${leader}`;
-    return new Fault('REPLICA_NOT_LEADER', `${id} is ${role} in term ${currentTerm}; ${who}`, 'elsewhere');
+    return new KontikiError('REPLICA_NOT_LEADER', `${id} is ${role} in term ${currentTerm}; ${who}`, 'elsewhere');
   }
 
   /**
@@ -477,7 +477,7 @@ function owned(message: RaftMessage): RaftMessage {
   };
 }
 
-type ReadRound = { resolve: (index: number) => void; reject: (fault: Fault) => void; beganMs: number };
+type ReadRound = { resolve: (index: number) => void; reject: (fault: KontikiError) => void; beganMs: number };
 
 /** The ReadIndex requests that this node has sent to the leader and that are still unanswered (Raft §8). */
 class ReadRounds {
@@ -512,7 +512,7 @@ class ReadRounds {
   }
 
   fail(id: number, why: string): void {
-    const fault = new Fault('REPLICA_NO_LEADER', `a read could not be confirmed: ${why}`, 'later');
+    const fault = new KontikiError('REPLICA_NO_LEADER', `a read could not be confirmed: ${why}`, 'later');
     this.#rounds.get(id)?.reject(fault);
     this.#rounds.delete(id);
   }

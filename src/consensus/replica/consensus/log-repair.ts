@@ -3,7 +3,7 @@
  * reported as durable. The repair marker is removed from the disk once the leader has resent the entries, or once it is
  * known that the torn write held no committed entry that is missing.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { WAL_REJOIN_REMEDY } from '#src/consensus/wal/repair.ts';
 import type { RaftLogWriterDependencies } from './log-writes.ts';
 
@@ -76,7 +76,7 @@ export class RaftLogRepair {
     const { raft, wal } = this.#parts;
     const end = (remedy: string): void => {
       const what = `the cluster continued without committed entry ${index}, of which this node has the only copy`;
-      this.#parts.fail(new Fault('REPLICA_OVERWRITTEN', `${what}. ${remedy}`, 'later'));
+      this.#parts.fail(new KontikiError('REPLICA_OVERWRITTEN', `${what}. ${remedy}`, 'later'));
     };
     if (index <= wal.snapshotIndex) return end(WAL_REJOIN_REMEDY);
     wal.beginRepair({ index, term: raft.currentTerm }).then(

@@ -3,7 +3,7 @@
  * members (a vote, an acknowledgement) are sent only once all earlier writes are durable. If the disk is full, writes
  * wait and retry, because the log must not have gaps.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { RaftEntry, RaftReady } from '#src/consensus/raft/types.ts';
@@ -144,7 +144,7 @@ export class RaftLogWriter {
     try {
       await this.#parts.wal.append(batch);
     } catch (error) {
-      if (!isFault(error, 'DISK_FULL')) this.#parts.fail(error);
+      if (!isKontikiError(error, 'DISK_FULL')) this.#parts.fail(error);
       else if (!this.#diskFull)
         this.#parts.log.error('the disk is full; nothing is written until there is space', { error: error.message });
       this.#diskFull = true;

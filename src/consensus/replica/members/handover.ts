@@ -10,7 +10,7 @@
  */
 import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { ReplicaStatus } from './status.ts';
 import type { ReplicaContext } from '../parts.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
@@ -131,7 +131,7 @@ export class LeadershipHandover {
     const target = to ?? this.#successor(late) ?? this.#successor();
     if (target === undefined) throw noSuccessor(self);
     if (!consensus.drive((raft) => raft.transferLeadership(target)))
-      throw new Fault('REPLICA_NO_SUCCESSOR', `${target} is not another voter; it cannot take over`, 'never');
+      throw new KontikiError('REPLICA_NO_SUCCESSOR', `${target} is not another voter; it cannot take over`, 'never');
     this.#transfer = transfer;
     return target;
   }
@@ -172,10 +172,10 @@ function bestSuccessor({ self, voters, progress }: ReplicaStatus, stays: (id: No
   return best;
 }
 
-function noSuccessor(self: NodeId): Fault {
-  return new Fault('REPLICA_NO_SUCCESSOR', `no live voter beside ${self} can take over`, 'later');
+function noSuccessor(self: NodeId): KontikiError {
+  return new KontikiError('REPLICA_NO_SUCCESSOR', `no live voter beside ${self} can take over`, 'later');
 }
 
-function transferFailed(message: string): Fault {
-  return new Fault('REPLICA_TRANSFER_FAILED', message, 'later');
+function transferFailed(message: string): KontikiError {
+  return new KontikiError('REPLICA_TRANSFER_FAILED', message, 'later');
 }

@@ -5,7 +5,7 @@
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ConfigurationChange, NodeId, RaftEntry } from '#src/consensus/raft/types.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ProposedEntryId, RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaContext } from '../parts.ts';
 import type { ReplicaReader } from '../reads/reads.ts';
@@ -23,7 +23,7 @@ const POLL_LEARNER_MS = 50;
 const POLL_CHANGE_MS = 5;
 
 /** A proposed membership change, and the caller that waits for it to be applied. */
-type Awaited = ProposedEntryId & { settle: (fault: Fault | undefined) => void };
+type Awaited = ProposedEntryId & { settle: (fault: KontikiError | undefined) => void };
 
 interface Parts extends ReplicaContext {
   readonly consensus: RaftDriver;
@@ -48,14 +48,14 @@ export interface RaftMembership {
   remove(id: NodeId, reason?: string): Promise<void>;
   setAddress(id: NodeId, address: string): Promise<void>;
   /**
-   * Transfers leadership, and resolves with the new leader once this node knows it. Faults: REPLICA_NO_SUCCESSOR,
-   * REPLICA_TRANSFER_FAILED.
+   * Transfers leadership, and resolves with the new leader once this node knows it.
+   * @throws REPLICA_NO_SUCCESSOR, REPLICA_TRANSFER_FAILED.
    */
   transferLeadership(to?: NodeId): Promise<NodeId>;
   /**
    * Raises or lowers the cluster's command version; leader only. The version rises automatically. It is lowered before
-   * a downgrade to an older release, and then stays low until the nodes are restarted. Faults: REPLICA_NOT_LEADER,
-   * REPLICA_VERSION (which says what prevents the change), REPLICA_OUTCOME_UNKNOWN.
+   * a downgrade to an older release, and then stays low until the nodes are restarted.
+   * @throws REPLICA_NOT_LEADER, REPLICA_VERSION (which says what prevents the change), REPLICA_OUTCOME_UNKNOWN.
    */
   changeCommandVersion(to: number): Promise<void>;
   /**
@@ -115,7 +115,7 @@ export class MembershipManager implements RaftMembership {
       if (role !== 'leader') throw consensus.notLeader();
       if (voters.includes(id)) return;
       if (!learners.includes(id)) {
-        throw new Fault('REPLICA_NOT_A_LEARNER', `${id} is no learner of this group; add it first`, 'never');
+        throw new KontikiError('REPLICA_NOT_A_LEARNER', `${id} is no learner of this group; add it first`, 'never');
       }
       const its = progress[id];
       if (its !== undefined && its.caughtUp && its.lastContactMs < TRANSFEREE_LIVENESS_MS) break;
@@ -124,7 +124,7 @@ export class MembershipManager implements RaftMembership {
           its === undefined
             ? 'was never heard of'
             : `is at ${its.matchIndex} of ${commitIndex}, silent for ${its.lastContactMs} ms`;
-        throw new Fault('REPLICA_LEARNER_BEHIND', `learner ${id} ${where}; it is not promoted`, 'later');
+        throw new KontikiError('REPLICA_LEARNER_BEHIND', `learner ${id} ${where}; it is not promoted`, 'later');
       }
       await pause(this.#parts.clock, POLL_LEARNER_MS);
     }
@@ -233,8 +233,8 @@ function because(reason: string | undefined): { reason?: string } {
   return reason === undefined ? {} : { reason };
 }
 
-function lost(): Fault {
-  return new Fault(
+function lost(): KontikiError {
+  return new KontikiError(
     'REPLICA_OUTCOME_UNKNOWN',
     "the change of members was not seen to be applied; see 'kontiki status'",
     'later',

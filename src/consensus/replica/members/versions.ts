@@ -10,7 +10,7 @@
  */
 import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { ENCRYPTION_MARKER_KEY } from '#src/base/store/command.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
@@ -149,7 +149,7 @@ export class CommandVersionManager {
       if (change.result !== undefined) throw refused('a lease was granted or a Secret encrypted meanwhile; look again');
       if (this.#parts.clock.monotonicMs() >= deadlineAt || this.#term !== term) {
         const why = `the command version is ${this.#parts.store.commandVersion}, its change to ${to} was not seen; look again`;
-        throw new Fault('REPLICA_OUTCOME_UNKNOWN', why, 'later');
+        throw new KontikiError('REPLICA_OUTCOME_UNKNOWN', why, 'later');
       }
       await pause(this.#parts.clock, POLL_MS);
     }
@@ -225,6 +225,6 @@ function describe({ id, commands, hold }: SupportedCommandVersions & { id: NodeI
   return `${id} knows ${commands.min} to ${commands.max}${held}`;
 }
 
-function refused(why: string): Fault {
-  return new Fault('REPLICA_VERSION', `the command version is not changed: ${why}`, 'later');
+function refused(why: string): KontikiError {
+  return new KontikiError('REPLICA_VERSION', `the command version is not changed: ${why}`, 'later');
 }

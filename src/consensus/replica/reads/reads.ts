@@ -8,7 +8,7 @@
  * break linearizability. Answering a hundred readers in bursts, so that some clients proceed while the others still
  * wait, makes none of them faster.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { ReplicaContext } from '../parts.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaStateMachine } from '../state/state.ts';
@@ -21,7 +21,7 @@ type Waiting = {
   beganAt: number;
   deadlineAt: number;
   resolve: (view: StoreView) => void;
-  reject: (fault: Fault) => void;
+  reject: (fault: KontikiError) => void;
   settled: boolean;
 };
 
@@ -48,7 +48,7 @@ export class ReplicaReader implements StoreReader {
   /** The number of leader changes so far. */
   #leaderChanges = 0;
   #lastTrouble = 'no round was begun';
-  #stopped: Fault | undefined;
+  #stopped: KontikiError | undefined;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -70,12 +70,12 @@ export class ReplicaReader implements StoreReader {
     if (freshness.type === 'any') {
       if (state.applier.appliedIndex > 0) return Promise.resolve(view);
       return Promise.reject(
-        new Fault('REPLICA_NOT_READY', 'this node has no state yet; ask another node', 'elsewhere'),
+        new KontikiError('REPLICA_NOT_READY', 'this node has no state yet; ask another node', 'elsewhere'),
       );
     }
     if (freshness.type === 'atLeast' && view.revision >= freshness.revision) return Promise.resolve(view);
     if (state.stalled !== undefined)
-      return Promise.reject(new Fault('REPLICA_NOT_READY', `${state.stalled}; ask another node`, 'elsewhere'));
+      return Promise.reject(new KontikiError('REPLICA_NOT_READY', `${state.stalled}; ask another node`, 'elsewhere'));
     const beganAt = clock.monotonicMs();
     const deadlineAt = beganAt + options.deadlineMs;
     this.#count++;
@@ -131,7 +131,7 @@ export class ReplicaReader implements StoreReader {
       // on a lagging node.
       this.#expire(reader, now, () => {
         const message = `revision ${revision} was asked for, this node has ${this.#parts.store.revision}`;
-        return new Fault('REPLICA_FUTURE_REVISION', message, 'later');
+        return new KontikiError('REPLICA_FUTURE_REVISION', message, 'later');
       });
     }
     this.#unasked = this.#unasked.filter(({ settled }) => !settled);
@@ -141,7 +141,7 @@ export class ReplicaReader implements StoreReader {
     if (this.#unasked.length > 0 && now >= this.#retryAt) this.#roundLater();
   }
 
-  stop(fault: Fault): void {
+  stop(fault: KontikiError): void {
     this.#stopped = fault;
     const readers = [
       ...this.#unasked,
@@ -153,12 +153,16 @@ export class ReplicaReader implements StoreReader {
     [this.#unasked, this.#asking, this.#byIndex, this.#byRevision] = [[], [], [], []];
   }
 
-  #refuse(): Fault | undefined {
+  #refuse(): KontikiError | undefined {
     if (this.#stopped !== undefined) return this.#stopped;
     const notReady = this.#parts.state.notReady();
-    if (notReady !== undefined) return new Fault('REPLICA_NOT_READY', notReady, 'elsewhere');
+    if (notReady !== undefined) return new KontikiError('REPLICA_NOT_READY', notReady, 'elsewhere');
     if (this.#count < limits.PENDING_READS_MAX) return undefined;
-    return new Fault('REPLICA_OVERLOADED', `${this.#count} reads wait on this node already; try again later`, 'later');
+    return new KontikiError(
+      'REPLICA_OVERLOADED',
+      `${this.#count} reads wait on this node already; try again later`,
+      'later',
+    );
   }
 
   #roundLater(): void {
@@ -206,15 +210,15 @@ export class ReplicaReader implements StoreReader {
     reader.resolve(view);
   }
 
-  #expire(reader: Waiting, now: number, fault?: () => Fault): void {
+  #expire(reader: Waiting, now: number, fault?: () => KontikiError): void {
     // A read that waits for a revision does not depend on a leader, so it fails only at its deadline.
     const isOver = fault === undefined && this.#parts.consensus.leaderWait.isOver(reader.beganAt, now);
     if (reader.settled || (reader.deadlineAt > now && !isOver)) return;
     const message = `the read was not confirmed by a leader before the deadline (${this.#lastTrouble}); try again`;
-    this.#fail(reader, fault?.() ?? new Fault('REPLICA_NO_LEADER', message, 'later'));
+    this.#fail(reader, fault?.() ?? new KontikiError('REPLICA_NO_LEADER', message, 'later'));
   }
 
-  #fail(reader: Waiting, fault: Fault): void {
+  #fail(reader: Waiting, fault: KontikiError): void {
     if (reader.settled) return;
     reader.settled = true;
     this.#count--;

@@ -2,7 +2,7 @@
  * Applies committed entries to the store, in order and in time slices, so that a long run of entries does not delay
  * heartbeats.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import type { AppliedBatchItem } from '#src/consensus/store/store.ts';
 import { RAFT_APPLY_TIME_SLICE_MS } from '../settings.ts';

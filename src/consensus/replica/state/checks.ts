@@ -8,7 +8,7 @@
  * corruption that happens later. It also verifies each value's checksum, so that a replica detects its own corrupted
  * memory.
  */
-import { type Fault, isFault } from '#src/base/fault.ts';
+import { type KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 import type { NodeId, RaftEntry } from '#src/consensus/raft/types.ts';
@@ -31,7 +31,7 @@ export interface DivergenceCheckDependencies extends ReplicaContext {
   readonly state: {
     readonly refill: { begin(index: number, why: string): void };
     applied(done: { items: AppliedBatchItem[]; entries: readonly RaftEntry[] }): void;
-    rotten(fault: Fault): void;
+    rotten(fault: KontikiError): void;
   };
 }
 
@@ -141,7 +141,7 @@ export class StateDivergenceChecker {
       }
       this.#report(index, term, `${running}-${deep.digest()}`);
     } catch (error) {
-      if (!isFault(error, 'STATE_ROTTEN')) throw error;
+      if (!isKontikiError(error, 'STATE_ROTTEN')) throw error;
       this.#parts.state.rotten(error);
     } finally {
       capture.release();

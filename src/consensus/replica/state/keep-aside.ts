@@ -1,5 +1,5 @@
 /** Copies the log and the snapshot of a diverged replica, for later diagnosis. */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { isWalFileName } from '../../wal/names.ts';
@@ -60,7 +60,7 @@ async function copy({ disk, isStopped }: Wanted, from: string, to: string): Prom
   try {
     const size = await source.size();
     if ((await disk.freeBytes()) < size + ROOM_LEFT_BYTES)
-      throw new Fault('DISK_FULL', `${size} bytes more would leave too little room on the disk`, 'later');
+      throw new KontikiError('DISK_FULL', `${size} bytes more would leave too little room on the disk`, 'later');
     const target = await disk.open(to, { create: true });
     try {
       for (let at = 0; at < size && !isStopped(); at += COPY_BYTES) {

@@ -10,7 +10,7 @@
  * and a restart from it would silently bring the divergence back. So a marker file stays next to the log until there is
  * a new snapshot, and a start that finds the marker repeats these steps.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
@@ -46,7 +46,7 @@ interface Parts extends ReplicaContext {
     readonly applier: CommittedEntryApplier;
     isOnlyVoter(): boolean;
     refilled(reader: StoreSnapshotReader, index: number): void;
-    rotten(fault: Fault): void;
+    rotten(fault: KontikiError): void;
     soundAgain(): void;
   };
   readonly members: { transferLeadership(): Promise<NodeId> };
@@ -152,7 +152,7 @@ export class DivergedStateRepair {
     while (this.#parts.raft.handedIndex < index) {
       if (this.#stopped) return;
       if (this.#parts.clock.monotonicMs() >= deadlineAt) {
-        throw new Fault(
+        throw new KontikiError(
           'REPLICA_REFILL',
           `this log did not come to index ${index} in ${STATE_RESYNC_TIMEOUT_MS} ms`,
           'later',
@@ -180,7 +180,7 @@ export class DivergedStateRepair {
             ? `${this.#parts.self} has applied ${applied}, ${atLeast} is asked for`
             : undefined;
     if (refusal !== undefined || this.#stopped) {
-      throw new Fault('REPLICA_REFILL', `no state is given: ${refusal ?? 'stopped'}; ask again`, 'later');
+      throw new KontikiError('REPLICA_REFILL', `no state is given: ${refusal ?? 'stopped'}; ask again`, 'later');
     }
     this.#sending = true;
     const capture = this.#parts.store.snapshot();
@@ -188,7 +188,7 @@ export class DivergedStateRepair {
       await sendRaftSnapshot(stream, capture.chunks());
     } catch (error) {
       stream.cancel(errorMessageOf(error));
-      if (isFault(error, 'STATE_ROTTEN')) this.#parts.state.rotten(error);
+      if (isKontikiError(error, 'STATE_ROTTEN')) this.#parts.state.rotten(error);
       throw error;
     } finally {
       capture.release();

@@ -9,7 +9,7 @@ import { crc32c } from '#src/base/crc32c.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import {
   SNAPSHOT_ACK_TIMEOUT_MS,
   SNAPSHOT_BYTES_MAX,
@@ -55,7 +55,7 @@ export async function sendRaftSnapshot(
   stream.end();
   const answer = await stream.read();
   if (answer?.[0] !== RECEIVED)
-    throw new Fault('REPLICA_SNAPSHOT_REFUSED', 'the receiver did not install the snapshot', 'later');
+    throw new KontikiError('REPLICA_SNAPSHOT_REFUSED', 'the receiver did not install the snapshot', 'later');
 }
 
 /**
@@ -69,7 +69,7 @@ export async function* receiveRaftSnapshot(stream: ByteStream): AsyncGenerator<U
   for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read()) {
     total += chunk.length;
     if (total > SNAPSHOT_BYTES_MAX) {
-      throw new Fault('REPLICA_SNAPSHOT_BROKEN', `snapshot of more than ${SNAPSHOT_BYTES_MAX} bytes`, 'later');
+      throw new KontikiError('REPLICA_SNAPSHOT_BROKEN', `snapshot of more than ${SNAPSHOT_BYTES_MAX} bytes`, 'later');
     }
     const all = new Uint8Array(held.length + chunk.length);
     all.set(held, 0);
@@ -82,7 +82,7 @@ export async function* receiveRaftSnapshot(stream: ByteStream): AsyncGenerator<U
   }
   const wanted = held.length === TRAILER_BYTES ? new DataView(held.buffer).getUint32(0) : undefined;
   if (wanted !== crc) {
-    throw new Fault('REPLICA_SNAPSHOT_BROKEN', `snapshot of ${total} bytes does not fit its checksum`, 'later');
+    throw new KontikiError('REPLICA_SNAPSHOT_BROKEN', `snapshot of ${total} bytes does not fit its checksum`, 'later');
   }
 }
 
@@ -141,7 +141,7 @@ async function sendSnapshotFile(
   stream.end();
   const answer = await within(stream, clock, stream.read(), SNAPSHOT_ACK_TIMEOUT_MS);
   if (answer?.[0] !== RECEIVED)
-    throw new Fault('REPLICA_SNAPSHOT_REFUSED', 'the receiver did not install the snapshot', 'later');
+    throw new KontikiError('REPLICA_SNAPSHOT_REFUSED', 'the receiver did not install the snapshot', 'later');
   return { from };
 }
 
@@ -149,7 +149,8 @@ async function readOffset(stream: ByteStream, bytes: number): Promise<number> {
   let word = new Uint8Array(0);
   while (word.length < OFFSET_BYTES) {
     const chunk = await stream.read();
-    if (chunk === undefined) throw new Fault('REPLICA_SNAPSHOT_REFUSED', 'the receiver wants nothing of it', 'later');
+    if (chunk === undefined)
+      throw new KontikiError('REPLICA_SNAPSHOT_REFUSED', 'the receiver wants nothing of it', 'later');
     const joined = new Uint8Array(word.length + chunk.length);
     joined.set(word);
     joined.set(chunk, word.length);
@@ -157,7 +158,7 @@ async function readOffset(stream: ByteStream, bytes: number): Promise<number> {
   }
   const from = Number(new DataView(word.buffer).getBigUint64(0));
   if (from > bytes)
-    throw new Fault(
+    throw new KontikiError(
       'REPLICA_SNAPSHOT_BROKEN',
       `the receiver wants a snapshot of ${bytes} bytes from byte ${from}`,
       'later',
@@ -178,11 +179,15 @@ async function* receiveSnapshotFile(
   for (let chunk = await next(); chunk !== undefined; chunk = await next()) {
     came += chunk.length;
     if (came > bytes)
-      throw new Fault('REPLICA_SNAPSHOT_BROKEN', `more than the ${bytes} bytes that were offered`, 'later');
+      throw new KontikiError('REPLICA_SNAPSHOT_BROKEN', `more than the ${bytes} bytes that were offered`, 'later');
     yield chunk;
   }
   if (came < bytes)
-    throw new Fault('REPLICA_SNAPSHOT_BROKEN', `${came} of ${bytes} bytes came; the rest is asked for later`, 'later');
+    throw new KontikiError(
+      'REPLICA_SNAPSHOT_BROKEN',
+      `${came} of ${bytes} bytes came; the rest is asked for later`,
+      'later',
+    );
 }
 
 /** The dependencies of sending and installing snapshots. */
@@ -257,7 +262,7 @@ export class RaftSnapshotSender {
       return true;
     } catch (error) {
       // The snapshot on this disk is damaged, so take a new snapshot from the state in memory.
-      if (isFault(error, 'WAL_CORRUPT')) state.snapshots.distrustSaved();
+      if (isKontikiError(error, 'WAL_CORRUPT')) state.snapshots.distrustSaved();
       // The core will retry; the member may just be unreachable.
       log.warn('failed to send a Raft snapshot', { to, error: errorMessageOf(error) });
       return false;
@@ -283,10 +288,14 @@ export class RaftSnapshotSender {
       await snapshots.take();
       if (snapshots.foundNoRoom) {
         snapshots.awaitedBy.add(to);
-        throw new Fault('DISK_FULL', 'there is no room here to save it; free some', 'later');
+        throw new KontikiError('DISK_FULL', 'there is no room here to save it; free some', 'later');
       }
     }
-    throw new Fault('REPLICA_SNAPSHOT_OLD', 'failed to take a snapshot that matches the log; try again', 'later');
+    throw new KontikiError(
+      'REPLICA_SNAPSHOT_OLD',
+      'failed to take a snapshot that matches the log; try again',
+      'later',
+    );
   }
 }
 
@@ -388,9 +397,9 @@ export class RaftSnapshotReceiver {
       );
       // A member that is being sent snapshots receives no entries, so no other write would notice that the log has
       // failed.
-      if (isFault(error, 'WAL_FAILED')) this.#parts.fail(error);
+      if (isKontikiError(error, 'WAL_FAILED')) this.#parts.fail(error);
       // Record only lasting reasons why a snapshot cannot be installed. A broken link is temporary.
-      const why = isFault(error, 'DISK_FULL') ? noRoom(bytes) : whyNever(error);
+      const why = isKontikiError(error, 'DISK_FULL') ? noRoom(bytes) : whyNever(error);
       if (why !== undefined) this.#untaken = { index: meta.index, why };
       throw error;
     } finally {
@@ -398,14 +407,18 @@ export class RaftSnapshotReceiver {
     }
   }
 
-  #refuse(from: NodeId, { term, meta, bytes }: RaftSnapshotHeader): Fault | undefined {
-    if (this.#isStopped) return new Fault('REPLICA_STOPPED', 'this replica stopped', 'later');
+  #refuse(from: NodeId, { term, meta, bytes }: RaftSnapshotHeader): KontikiError | undefined {
+    if (this.#isStopped) return new KontikiError('REPLICA_STOPPED', 'this replica stopped', 'later');
     this.#giveUpBefore(term);
     if (this.#parts.state.isSaving) {
-      return new Fault('REPLICA_SNAPSHOT_REFUSED', 'another snapshot is being saved here; try again later', 'later');
+      return new KontikiError(
+        'REPLICA_SNAPSHOT_REFUSED',
+        'another snapshot is being saved here; try again later',
+        'later',
+      );
     }
     if (bytes > SNAPSHOT_BYTES_MAX)
-      return new Fault(
+      return new KontikiError(
         'REPLICA_SNAPSHOT_REFUSED',
         `a snapshot of ${bytes} bytes; ${SNAPSHOT_BYTES_MAX} are the limit`,
         'never',
@@ -413,7 +426,7 @@ export class RaftSnapshotReceiver {
     if (this.#parts.consensus.drive((raft) => raft.offersSnapshot(from, term, meta))) return undefined;
     // The offer was delayed, or comes from an old leader (etcd #18055), and this log is already past it.
     const message = `snapshot at index ${meta.index} of term ${term} is not wanted here any more`;
-    return new Fault('REPLICA_SNAPSHOT_REFUSED', message, 'later');
+    return new KontikiError('REPLICA_SNAPSHOT_REFUSED', message, 'later');
   }
 }
 
@@ -423,7 +436,7 @@ function noRoom(bytes: number): string {
 }
 
 const whyNever = (error: unknown): string | undefined =>
-  isFault(error) && error.retry === 'never' ? `${error.code}: ${error.message}` : undefined;
+  isKontikiError(error) && error.retry === 'never' ? `${error.code}: ${error.message}` : undefined;
 
 async function* joined(...parts: AsyncIterable<Uint8Array>[]): AsyncGenerator<Uint8Array, void, void> {
   for (const part of parts) yield* part;

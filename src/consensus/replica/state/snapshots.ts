@@ -2,7 +2,7 @@
  * Saves the state in snapshots, so that the log can be compacted. A snapshot is taken when the log exceeds its limits,
  * when the disk has little space for more log, or when the replica is idle.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { freeBuffer } from '#src/base/free-buffer.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { configurationMembers } from '#src/consensus/raft/configuration.ts';
@@ -35,7 +35,7 @@ export interface SnapshotterDependencies extends ReplicaContext {
     readonly applier: CommittedEntryApplier;
     readonly refill: { renewed(): void };
     readonly isSaving: boolean;
-    rotten(fault: Fault): void;
+    rotten(fault: KontikiError): void;
   };
   readonly writes: Proposer;
 }
@@ -201,9 +201,9 @@ export class StateSnapshotter {
       log.info(SNAPSHOT_SAVED_MESSAGE, { index: meta.index, revision: capture.revision });
     } catch (error) {
       // A full disk is not fatal: the log continues in its reserved space, and the snapshot is retried.
-      this.#foundNoRoom = isFault(error, 'DISK_FULL');
+      this.#foundNoRoom = isKontikiError(error, 'DISK_FULL');
       if (this.#foundNoRoom) log.error('failed to save a Raft snapshot', { error: errorMessageOf(error) });
-      else if (isFault(error, 'STATE_ROTTEN')) state.rotten(error);
+      else if (isKontikiError(error, 'STATE_ROTTEN')) state.rotten(error);
       else if (!this.#isStopped) this.#parts.fail(error);
     } finally {
       capture.release();
@@ -215,7 +215,7 @@ export class StateSnapshotter {
     let bytes = 0;
     for (const chunk of chunks) {
       // Abort the snapshot when the replica stops, or process exit would have to wait until it is written.
-      if (this.#isStopped) throw new Fault('REPLICA_STOPPED', 'this replica stopped', 'later');
+      if (this.#isStopped) throw new KontikiError('REPLICA_STOPPED', 'this replica stopped', 'later');
       bytes += chunk.length;
       yield chunk;
       // The log asks for the next chunk only after it has written this one.

@@ -6,7 +6,7 @@
  */
 import { pause } from '#src/base/loop.ts';
 import type { NodeId, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { AppliedBatchItem, StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import type { ReplicaContext } from '../parts.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
@@ -215,11 +215,11 @@ export class ReplicaStateMachine {
    * Handles a checksum mismatch in the in-memory state. If there is another voter, that voter's state replaces this
    * node's state. Otherwise this node still has its log and last snapshot, which a restart reads again.
    */
-  rotten(fault: Fault): void {
+  rotten(fault: KontikiError): void {
     if (!this.#parts.isRunning) return;
     this.#parts.mark('replica: state found rotten by its checksums');
     if (this.isOnlyVoter())
-      this.#parts.fail(new Fault(fault.code, `${fault.message}; start this node again`, 'later', fault));
+      this.#parts.fail(new KontikiError(fault.code, `${fault.message}; start this node again`, 'later', fault));
     else this.refill.begin(this.applier.appliedIndex, `lost a byte: ${fault.message}`);
   }
 

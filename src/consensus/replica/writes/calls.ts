@@ -1,5 +1,5 @@
 /** Tracks the callers on this node that are waiting for the outcome of a write, and limits their number. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { StoreCommandVersion, TransactionResult } from '#src/base/store/command.ts';
 import {
   BATCH_ITEM_TRANSACTIONS_MAX,
@@ -26,7 +26,7 @@ export type ProposeCall = {
   beganAt: number;
   deadlineAt: number;
   resolve: (results: TransactionResult[]) => void;
-  reject: (fault: Fault) => void;
+  reject: (fault: KontikiError) => void;
   settled: boolean;
 };
 
@@ -49,19 +49,19 @@ export class PendingProposeCalls {
    * Returns the fault with which a new call of `count` transactions in `body` must be rejected, or undefined if it is
    * accepted.
    */
-  refusalOf(body: Uint8Array, count: number): Fault | undefined {
+  refusalOf(body: Uint8Array, count: number): KontikiError | undefined {
     if (count > BATCH_ITEM_TRANSACTIONS_MAX) {
       const message = `${count} transactions in one proposal, the limit is ${BATCH_ITEM_TRANSACTIONS_MAX}; split it`;
-      return new Fault('REPLICA_TOO_LARGE', message, 'never');
+      return new KontikiError('REPLICA_TOO_LARGE', message, 'never');
     }
     if (body.length > PROPOSAL_BYTES_MAX) {
       const message = `a proposal of ${body.length} bytes is above the limit of ${PROPOSAL_BYTES_MAX}; split it`;
-      return new Fault('REPLICA_TOO_LARGE', message, 'never');
+      return new KontikiError('REPLICA_TOO_LARGE', message, 'never');
     }
     const hasRoom = this.#bytes < PROPOSAL_QUEUE_BYTES_MAX || body.length <= SMALL_BYTES;
     if (this.#count < PROPOSAL_QUEUE_CALLS_MAX && hasRoom) return undefined;
     const message = `${this.#count} proposals of ${this.#bytes} bytes wait on this node already; try again later`;
-    return new Fault('REPLICA_OVERLOADED', message, 'later');
+    return new KontikiError('REPLICA_OVERLOADED', message, 'later');
   }
 
   add(body: Uint8Array): void {
@@ -74,7 +74,7 @@ export class PendingProposeCalls {
     call.resolve(results);
   }
 
-  fail(call: ProposeCall, fault: Fault): void {
+  fail(call: ProposeCall, fault: KontikiError): void {
     this.#settle(call);
     call.reject(fault);
   }
@@ -86,8 +86,8 @@ export class PendingProposeCalls {
   }
 }
 
-export function unknownOutcomeFault(why: string): Fault {
-  return new Fault(
+export function unknownOutcomeError(why: string): KontikiError {
+  return new KontikiError(
     'REPLICA_OUTCOME_UNKNOWN',
     `the write may or may not happen: ${why}; read before writing again`,
     'later',

@@ -2,7 +2,7 @@
  * The leader's side of a write: the items that a member proposes in one event-loop turn are combined into one log entry, as
  * far as they fit.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { StoreCommandVersion } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import {
@@ -23,7 +23,7 @@ type Taken = {
   version: StoreCommandVersion;
   items: Uint8Array[];
   resolve: () => void;
-  reject: (fault: Fault) => void;
+  reject: (fault: KontikiError) => void;
 };
 
 interface Parts extends ReplicaContext {
@@ -60,7 +60,7 @@ export class LeaderProposalBatcher {
     // (docs/developers/raft-traps.md A3.26).
     if (this.#unappliedBytes > UNAPPLIED_BYTES_MAX) {
       const why = `${this.#unappliedBytes} bytes of entries are proposed and not applied on the leader; try again later`;
-      return Promise.reject(new Fault('REPLICA_OVERLOADED', why, 'later'));
+      return Promise.reject(new KontikiError('REPLICA_OVERLOADED', why, 'later'));
     }
     if (message.open !== undefined) {
       const data = encodeStoreCommand({ version: 1, type: 'openSession', session: message.open });

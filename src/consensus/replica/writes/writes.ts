@@ -12,7 +12,7 @@
  * Read next: items.ts (what is sent), leader-batch.ts (how the leader appends items to its log).
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { assert, Fault, isFault } from '#src/base/fault.ts';
+import { assert, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { ByteArena } from '#src/consensus/store/bytes.ts';
 import { commandVersionNeeded, encodeTransactions } from '#src/consensus/store/codec.ts';
 import type {
@@ -27,7 +27,7 @@ import type { ReplicaContext } from '../parts.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaStateMachine } from '../state/state.ts';
 import * as limits from '../settings.ts';
-import { PendingProposeCalls, type ProposeCall, unknownOutcomeFault } from './calls.ts';
+import { PendingProposeCalls, type ProposeCall, unknownOutcomeError } from './calls.ts';
 import { ForwardWindow } from './forward-window.ts';
 import {
   buildProposalMessage,
@@ -60,7 +60,7 @@ export class ReplicaWriter implements Proposer {
   #isFlushDue = false;
   /** The memory for the calls' encoded transactions until they are copied into an item. */
   readonly #arena = new ByteArena();
-  #stopped: Fault | undefined;
+  #stopped: KontikiError | undefined;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -183,12 +183,12 @@ export class ReplicaWriter implements Proposer {
   }
 
   /** Stops proposing and fails all pending calls. An item that may be in a log fails with an unknown outcome. */
-  stop(fault: Fault): void {
+  stop(fault: KontikiError): void {
     this.#stopped = fault;
     for (const call of this.#waiting) this.#calls.fail(call, fault);
     this.#waiting = [];
     for (const item of this.#items.all()) {
-      const error = item.uncertainAttempts > 0 ? unknownOutcomeFault('this replica stopped') : fault;
+      const error = item.uncertainAttempts > 0 ? unknownOutcomeError('this replica stopped') : fault;
       for (const call of item.calls) if (!call.settled) this.#calls.fail(call, error);
       this.#items.remove(item);
     }
@@ -196,20 +196,20 @@ export class ReplicaWriter implements Proposer {
 
   // ── rejecting calls ─────────────────────────────────────────────────────────────────────────
 
-  #refusalOf(body: Uint8Array, count: number): Fault | undefined {
+  #refusalOf(body: Uint8Array, count: number): KontikiError | undefined {
     const { stalled } = this.#parts.state;
     if (stalled !== undefined)
-      return new Fault('REPLICA_NOT_READY', `not proposed: ${stalled}; ask another node`, 'elsewhere');
+      return new KontikiError('REPLICA_NOT_READY', `not proposed: ${stalled}; ask another node`, 'elsewhere');
     return this.#calls.refusalOf(body, count);
   }
 
-  #refusalOfVersion(version: StoreCommandVersion): Fault | undefined {
+  #refusalOfVersion(version: StoreCommandVersion): KontikiError | undefined {
     const { commandVersion } = this.#parts.store;
     if (version <= commandVersion) return undefined;
     const message =
       `a proposal needs command version ${version}, the cluster is at ${commandVersion}: ` +
       'not all of its members run a release that supports it';
-    return new Fault('REPLICA_VERSION', message, 'later');
+    return new KontikiError('REPLICA_VERSION', message, 'later');
   }
 
   // ── sending items to the leader ─────────────────────────────────────────────────────────────
@@ -298,12 +298,12 @@ export class ReplicaWriter implements Proposer {
     } catch (error) {
       window?.ended(bytes, Infinity);
       // The item is resent whether it was definitely rejected or not. Only the error reported at the deadline differs.
-      const isCertain = isFault(error) && CERTAIN_REFUSALS.has(error.code);
+      const isCertain = isKontikiError(error) && CERTAIN_REFUSALS.has(error.code);
       const notBefore = this.#parts.clock.monotonicMs() + limits.REPLICA_RETRY_DELAY_MS;
       for (const [at, item] of items.entries()) {
         if (isCertain) item.uncertainAttempts--;
         if (item.progress !== attempt[at]) continue;
-        if (!isFault(error, 'WIRE_TIMEOUT') || !this.#waitsBehindEntries(item, receivedBytes))
+        if (!isKontikiError(error, 'WIRE_TIMEOUT') || !this.#waitsBehindEntries(item, receivedBytes))
           item.progress = { state: 'unsent', notBefore };
       }
     }
@@ -368,7 +368,7 @@ export class ReplicaWriter implements Proposer {
     if (this.#session?.id === item.session) this.#session = undefined;
     const open = item.calls.filter(({ settled }) => !settled);
     if (isUncertain) {
-      for (const call of open) this.#calls.fail(call, unknownOutcomeFault('the store has forgotten the session'));
+      for (const call of open) this.#calls.fail(call, unknownOutcomeError('the store has forgotten the session'));
       return;
     }
     this.#waiting = [...open, ...this.#waiting];
@@ -377,12 +377,12 @@ export class ReplicaWriter implements Proposer {
 
   #expire(call: ProposeCall, isUncertain: boolean): void {
     if (isUncertain) {
-      this.#calls.fail(call, unknownOutcomeFault('it was not applied here before the deadline'));
+      this.#calls.fail(call, unknownOutcomeError('it was not applied here before the deadline'));
       return;
     }
     const { leader } = this.#parts.consensus;
     const who = leader === undefined ? 'no leader is known' : `the leader ${leader.id} did not take it`;
     const message = `not proposed before the deadline: ${who}; try again`;
-    this.#calls.fail(call, new Fault('REPLICA_NO_LEADER', message, 'later'));
+    this.#calls.fail(call, new KontikiError('REPLICA_NO_LEADER', message, 'later'));
   }
 }

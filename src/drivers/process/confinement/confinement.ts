@@ -10,7 +10,7 @@ import { chmodSync, existsSync, mkdirSync } from 'node:fs';
 import { getCompileCacheDir } from 'node:module';
 import { dirname, isAbsolute, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ContainerSpec, ProcessConfinement } from '#src/base/ports/runtime.ts';
 import { isDemoImage } from '#src/base/demo-image.ts';
@@ -34,7 +34,7 @@ export interface ProcessLaunch {
 
 const isRoot = (): boolean => process.getuid?.() === 0;
 
-/** Tries each confinement on a real process, the strongest first. `directory` is the runtime's. Faults: RUNTIME_UNAVAILABLE. */
+/** Tries each confinement on a real process, the strongest first. `directory` is the runtime's. @throws RUNTIME_UNAVAILABLE. */
 export async function findProcessConfinement(directory: string, log: Log): Promise<ProcessConfinement> {
   if (findProgram('setpriv') === undefined) return 'unconfined';
   const common = { cwd: '/', program: '/bin/sh', errorDescriptor: STDERR };
@@ -56,7 +56,11 @@ function refusalOf({ wrapper: [program = '', ...args], env }: ProcessLaunch): Pr
       // A busy machine has not refused, and must not lose the protection.
       if (error?.killed === true)
         reject(
-          new Fault('RUNTIME_UNAVAILABLE', `no test process started within ${PROBE_TIMEOUT_MS / 1000} s`, 'later'),
+          new KontikiError(
+            'RUNTIME_UNAVAILABLE',
+            `no test process started within ${PROBE_TIMEOUT_MS / 1000} s`,
+            'later',
+          ),
         );
       else resolve(error === null ? undefined : stderr.trim() || String(error.code));
     });

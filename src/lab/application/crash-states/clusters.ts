@@ -5,7 +5,7 @@
  * may depend. So a spare can show that a state is good, but each new finding comes from the first cluster: a spare hands
  * back what it cannot settle. Its own failure costs only time.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { RecoveryJudge } from './recovery.ts';
 import type { CrashStatesSpec } from './spec.ts';
 import { waitForTargetPods } from './target.ts';

@@ -6,11 +6,11 @@
  * Read next: record.ts (the model), states.ts and damage.ts (the states), rounds.ts and recovery.ts (judge them), verdict.ts.
  */
 import type { JournalCommits } from '#src/base/crash-states.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { createPrng } from '#src/sim/random.ts';
 import type { ApplicationExperiment } from '../experiment.ts';
 import { counted } from '../findings.ts';
-import { RUN_END_CODES, runEndFault } from '../run-control.ts';
+import { RUN_END_CODES, runEndError } from '../run-control.ts';
 import { APPLICATION_START_MS } from '../run.ts';
 import type { SpareClusters } from './clusters.ts';
 import { drawFlippedBits, findTornSectors } from './damage.ts';
@@ -127,11 +127,11 @@ class CrashStatesPlayer {
     try {
       await play();
     } catch (error) {
-      const isOurs = isFault(error, RUN_END_CODES.instrument);
+      const isOurs = isKontikiError(error, RUN_END_CODES.instrument);
       const prefix = isOurs ? INSTRUMENT_PREFIX : '';
       this.#run.end = {
         reason: prefix + errorMessageOf(error),
-        isMistake: isFault(error, RUN_END_CODES.experiment),
+        isMistake: isKontikiError(error, RUN_END_CODES.experiment),
         isOurs,
       };
     }
@@ -236,7 +236,7 @@ class CrashStatesPlayer {
   async playKept(kept: KeptCrashState, hold: ((pods: string[]) => Promise<void>) | undefined): Promise<void> {
     const claims = await this.#open();
     if (claims.length !== kept.claims.length)
-      throw runEndFault(
+      throw runEndError(
         'experiment',
         `the state is of the claims ${kept.claims.join(', ')}, and the target has ${claims.join(', ')}`,
       );
@@ -269,7 +269,7 @@ class CrashStatesPlayer {
     const recovery = await this.#judge.judge(live, { ms: 5000, exits: Infinity });
     if (recovery.type === 'good') return { record, ...clients };
     const advice = "'write' must fail unless it has stored $N, and 'read' must print every number";
-    throw runEndFault('experiment', `without any crash, the application ${recovery.reason}; ${advice}`);
+    throw runEndError('experiment', `without any crash, the application ${recovery.reason}; ${advice}`);
   }
 
   /**
@@ -282,7 +282,7 @@ class CrashStatesPlayer {
     const empty = { kind: 'crash' as const, acknowledged: [], unwritten: { from: 1, to: lastRecorded } };
     const recovery = await this.#judge.judge(empty, { ms: APPLICATION_START_MS, exits: Infinity });
     if (recovery.type !== 'good')
-      throw runEndFault(
+      throw runEndError(
         'nobody',
         `on empty claims, the application ${recovery.reason}; it keeps state outside the claims ${this.#run.target!.claims.join(', ')}`,
       );

@@ -1,6 +1,6 @@
 /** Computes what the recovery of ext4's journal (jbd2) writes to the file system. Its numbers are big-endian. Pure. */
 import { DISK_BLOCK_BYTES } from '#src/base/crash-states.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { BlockId, BlockStore } from './record.ts';
 
 const MAGIC = 0xc03b3998;
@@ -21,7 +21,8 @@ interface Transaction {
 }
 
 /**
- * Returns the new content by block of the file system. `idAt` takes a block's number within the journal. Faults: LAB_EXT4.
+ * Returns the new content by block of the file system. `idAt` takes a block's number within the journal.
+ * @throws LAB_EXT4.
  *
  * No checksum is verified. The kernel writes a commit block only after a flush has covered the rest of its transaction, so
  * in every state that a crash can leave, a transaction with a commit block is whole. `journal_async_commit` would end
@@ -47,7 +48,7 @@ function* committedTransactions(viewAt: (at: number) => DataView): Generator<Tra
   let at = superblock.getUint32(SUPERBLOCK.start);
   if (at === 0) return;
   if ((superblock.getUint32(SUPERBLOCK.incompatible) & ~FEATURE_REVOKE) !== FEATURES)
-    throw new Fault('LAB_EXT4', 'the journal has unknown features', 'never');
+    throw new KontikiError('LAB_EXT4', 'the journal has unknown features', 'never');
   const length = superblock.getUint32(SUPERBLOCK.length);
   const advance = (): number => (at = at + 1 < length ? at + 1 : superblock.getUint32(SUPERBLOCK.first));
   let sequence = superblock.getUint32(SUPERBLOCK.sequence);

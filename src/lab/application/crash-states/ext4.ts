@@ -5,7 +5,7 @@
  * Read next: ext4-journal.ts.
  */
 import { DISK_BLOCK_BYTES } from '#src/base/crash-states.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { replayExt4Journal } from './ext4-journal.ts';
 import { type BlockId, type BlockStore, ZERO_BLOCK } from './record.ts';
 
@@ -56,9 +56,9 @@ interface Extent {
   count: number;
 }
 
-const unreadable = (why: string): Fault => new Fault('LAB_EXT4', why, 'never');
+const unreadable = (why: string): KontikiError => new KontikiError('LAB_EXT4', why, 'never');
 
-/** Returns the files by their paths. Faults: LAB_EXT4 for any other file system, or one that is inconsistent. */
+/** Returns the files by their paths. @throws LAB_EXT4 for any other file system, or one that is inconsistent. */
 export function listExt4Files(idOf: (block: number) => BlockId, store: BlockStore): Map<string, DiskFile> {
   const onDisk = new Ext4Reader(idOf, store);
   const journal = onDisk.extentsOf(onDisk.inode(JOURNAL_INODE));

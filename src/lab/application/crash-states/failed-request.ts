@@ -3,7 +3,7 @@
  * state of the first record shows it. Each needs a run of its own, which goes on from the end of that record, and ends with
  * a cut that keeps nothing unflushed.
  */
-import { runEndFault } from '../run-control.ts';
+import { runEndError } from '../run-control.ts';
 import { listDiskFiles } from './files.ts';
 import { CrashRecord, firstOfTurn } from './record.ts';
 import type { CrashRecorder } from './recording.ts';
@@ -38,7 +38,7 @@ export async function runWithFailedRequest(
   await judge.start(end, 'late');
   const recovery = await judge.judge(end, rounds.limitsOf('crash'));
   if (recovery.type !== 'good')
-    throw runEndFault('nobody', `at the end of the recording, the application ${recovery.reason}`);
+    throw runEndError('nobody', `at the end of the recording, the application ${recovery.reason}`);
   await testbed.failRequest(after);
   const isAnyStored = async (writers: number): Promise<boolean> => {
     // The judge tells by their numbers which writes may change places.

@@ -1,6 +1,6 @@
 /** What an application would find on its disks: the files of a state, and how those of two states differ. Pure. */
 import { DISK_BLOCK_BYTES } from '#src/base/crash-states.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { counted } from '../findings.ts';
 import { type DiskFile, listExt4Files } from './ext4.ts';
 import { type BlockId, type BlockStore, type BlockWrite, type DiskImage, ZERO_BLOCK } from './record.ts';
@@ -42,7 +42,7 @@ export function listFilesOfDisk(
     return listExt4Files(idOf, store);
   } catch (error) {
     // Comparing all blocks takes no two different states for equal, so a failure here only costs time.
-    if (!isFault(error, 'LAB_EXT4')) throw error;
+    if (!isKontikiError(error, 'LAB_EXT4')) throw error;
     const numbers = [...new Set(writtenBlocks())].sort((a, b) => a - b);
     const blocks = numbers.map((block) => ({ index: block, block, id: idOf(block) }));
     return new Map([[WHOLE_DEVICE, { attributes: '', isDirectory: false, bytes: Infinity, blocks }]]);

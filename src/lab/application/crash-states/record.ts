@@ -2,7 +2,7 @@
  * The record of one run: what the kernel wrote to the Pod's disks, its flushes, and the client's writes between them, in
  * one order. A cut is a moment in the record, and leaves one of several states of the disks. Pure.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 
 /** Names a block's content. Equal content has the same id, so states are compared without reading them. */
 export type BlockId = number;

@@ -1,9 +1,9 @@
 /** Records the application while the client writes: from its first start on blank disks, or with one request that fails. */
 import { type DiskHolds, HELD_FLUSHES_MAX, type JournalCommits, type TakenDiskEvents } from '#src/base/crash-states.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { CommandMistakes } from '../command-mistakes.ts';
 import type { ApplicationExperiment } from '../experiment.ts';
-import { asProgress, describeCommandFailure, runEndFault } from '../run-control.ts';
+import { asProgress, describeCommandFailure, runEndError } from '../run-control.ts';
 import type { ClientCommandResult } from '../testbed.ts';
 import { type ClientEvent, CrashRecord, type DiskImage, firstOfTurn } from './record.ts';
 import type { RecoveryJudge } from './recovery.ts';
@@ -48,7 +48,8 @@ export class CrashRecorder {
 
   /**
    * The first write is made by one client, and nothing is held up until it is acknowledged. It shows how long a write takes,
-   * and a first start can have thousands of syncs. Faults: those of RUN_END_CODES, and of the testbed.
+   * and a first start can have thousands of syncs.
+   * @throws those of RUN_END_CODES, and of the testbed.
    */
   async recordFirstStart(
     plan: RecordPlan,
@@ -71,11 +72,11 @@ export class CrashRecorder {
       if (keepsExiting || this.#testbed.nowMs() - sinceMs > FIRST_START_MS) {
         const logs = chooseLogLines(await this.#testbed.firstLogLines()).map((line) => `\n    ${line}`);
         if (keepsExiting)
-          throw runEndFault(
+          throw runEndError(
             'nobody',
             `on new claims, the application does not start: it has exited ${exits} times${logs.join('')}`,
           );
-        throw runEndFault(
+        throw runEndError(
           'nobody',
           `on new claims, the application took no write for ${FIRST_START_MS / 1000} s with ${commits} commits: ${why}${logs.join('')}`,
         );
@@ -84,7 +85,7 @@ export class CrashRecorder {
       await this.take(record);
       await this.#judge.pause(sinceMs);
     }
-    if (record.diskBytes.includes(undefined)) throw runEndFault('nobody', 'a claim of the target was never mounted');
+    if (record.diskBytes.includes(undefined)) throw runEndError('nobody', 'a claim of the target was never mounted');
     await this.#testbed.writeBack();
     record.unsynced = (await this.#testbed.take()).events.filter((event) => event.type === 'write');
     return { record, heldWrites: pace.heldWrites, writers: [...pace.writers] };

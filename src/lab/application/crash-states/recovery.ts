@@ -12,7 +12,7 @@
 import type { JournalCommits } from '#src/base/crash-states.ts';
 import type { ApplicationExperiment } from '../experiment.ts';
 import { ReadComplaints } from '../read-complaints.ts';
-import { asProgress, describeCommandFailure, runEndFault } from '../run-control.ts';
+import { asProgress, describeCommandFailure, runEndError } from '../run-control.ts';
 import type { ClientCommandResult } from '../testbed.ts';
 import { firstOfTurn } from './record.ts';
 import type { CrashTestbed, TestedState, CrashStateCheck } from './testbed.ts';
@@ -93,13 +93,13 @@ export class RecoveryJudge {
     this.#numbers.last = Math.max(this.#numbers.last, n);
   }
 
-  /** Resolves when a container runs. Faults: those of RUN_END_CODES, and of the testbed. */
+  /** Resolves when a container runs. @throws those of RUN_END_CODES, and of the testbed. */
   async start({ images }: Pick<TestedState, 'images'>, record?: JournalCommits): Promise<void> {
     await this.#testbed.start(images, record);
     for (const beganMs = this.#testbed.nowMs(); !(await this.#testbed.progress()).hasRun; await this.pause(beganMs)) {
       if (this.#testbed.nowMs() - beganMs < CONTAINER_START_MS) continue;
       const event = (await this.#testbed.notes()).findLast(({ lane, atMs }) => lane === 'Events' && atMs >= beganMs);
-      throw runEndFault(
+      throw runEndError(
         'nobody',
         `no container started within ${CONTAINER_START_MS / 1000} s: ${event?.label ?? 'no Event'}`,
       );
@@ -225,7 +225,7 @@ export class RecoveryJudge {
 
   /** Waits for longer the longer the wait has lasted. Throws if the run was interrupted. */
   async pause(beganMs: number): Promise<void> {
-    if (this.#signal.aborted) throw runEndFault('nobody', 'the run was interrupted');
+    if (this.#signal.aborted) throw runEndError('nobody', 'the run was interrupted');
     const ms = (this.#testbed.nowMs() - beganMs) / 10;
     await this.#testbed.sleep(Math.min(POLL_MS.max, Math.max(POLL_MS.min, ms)));
   }
@@ -236,7 +236,7 @@ export class RecoveryJudge {
     const fails = (command: string, result: Partial<ClientCommandResult> & { summary: string }): false => {
       const { summary, isShellBroken } = result;
       this.#errors.noteFailure(result, this.#testbed.nowMs());
-      if (isShellBroken) throw runEndFault('instrument', `the client cannot run '${command}': ${summary}`);
+      if (isShellBroken) throw runEndError('instrument', `the client cannot run '${command}': ${summary}`);
       trial.whyNot = describeCommandFailure(command, showControls(summary));
       if (!trial.complaints.has(command)) trial.complaints.set(command, trial.whyNot);
       trial.symptom = command === 'write' ? NO_RECOVERY : `a failing '${command}'`;

@@ -19,7 +19,7 @@ import type {
 } from './testbed.ts';
 import { type TriedCrashState, withoutNumbers } from './timeline.ts';
 import { chooseLogLines, CrashStateWording } from './wording.ts';
-import { runEndFault } from '../run-control.ts';
+import { runEndError } from '../run-control.ts';
 
 /** A refusal of damage is no finding. It is waited for this long, or this many times as long as the slowest recovery. */
 const REFUSAL = { ms: 2000, times: 3 };
@@ -125,7 +125,7 @@ export class CrashRoundPlayer {
       round.tookMs = testbed.nowMs() - beganMs;
       say(`${round.kind}: ${round.tried} of ${round.chosen} states tried`, false);
       if (this.#parts.failsFast && spare === undefined && result.outcome === 'bad')
-        throw runEndFault('nobody', '--fail-fast stops at the first finding');
+        throw runEndError('nobody', '--fail-fast stops at the first finding');
       return result.outcome;
     };
     // A refusal of damage passes, so a cluster in which the application cannot work would pass all of it.

@@ -1,6 +1,6 @@
 /** The field `crashStates` of an experiment on an application. Pure. */
 import { JOURNAL_COMMITS, type JournalCommits } from '#src/base/crash-states.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { parseFaultRequest } from '#src/base/fault-request.ts';
 import { InvalidFieldError } from '#src/base/validators.ts';
 import { parsePodTarget, POD_TARGET_FORMS } from '#src/base/fault-targets.ts';
@@ -56,7 +56,7 @@ export function readCrashStatesSpec(
     else if (parsePodTarget(target) === undefined) fields.target.fail(`is "${target}"; it must be ${POD_TARGET_FORMS}`);
     else parseFaultRequest({ kind: 'power', target, namespace });
   } catch (error) {
-    if (!isFault(error) || !(error.cause instanceof InvalidFieldError)) throw error;
+    if (!isKontikiError(error) || !(error.cause instanceof InvalidFieldError)) throw error;
     fields[error.cause.field as 'target' | 'namespace'].fail(error.cause.detail);
   }
   const skipsFirstStart = firstStart.choice(['try', 'skip'], 'try') === 'skip';

@@ -1,5 +1,5 @@
 /** The subsets of a cut's unflushed writes that a disk may have stored, each with the files that it leaves. Pure. */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Prng } from '#src/sim/random.ts';
 import { type DiskFiles, listDiskFiles, listFilesOfDisk } from './files.ts';
 import { type BlockId, type BlockStore, type BlockWrite, type DiskImage, ZERO_BLOCK } from './record.ts';

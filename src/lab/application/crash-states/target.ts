@@ -1,5 +1,5 @@
 /** Waits for the Pods of an experiment's target to be installed. */
-import { runEndFault } from '../run-control.ts';
+import { runEndError } from '../run-control.ts';
 import { APPLICATION_START_MS } from '../run.ts';
 import type { RecoveryJudge } from './recovery.ts';
 import type { CrashStatesSpec } from './spec.ts';
@@ -11,7 +11,7 @@ const NO_POD_MS = 15_000;
 const SAME_PODS_MS = 500;
 const HOPELESS_REASONS = ['ImagePullBackOff', 'InvalidImageName', 'ErrImageNeverPull'];
 
-/** Faults: those of RUN_END_CODES. */
+/** @throws those of RUN_END_CODES. */
 export async function waitForTargetPods(
   testbed: CrashTestbed,
   { target, namespace }: CrashStatesSpec,
@@ -27,13 +27,13 @@ export async function waitForTargetPods(
     if (names !== same.names) same = { names, sinceMs: nowMs };
     if (names !== '' && nowMs - same.sinceMs >= SAME_PODS_MS) return;
     if (pods.length === 0 && nowMs - beganMs > NO_POD_MS)
-      throw runEndFault('experiment', `crashStates.target: ${target} matches no Pod in the namespace ${namespace}`);
+      throw runEndError('experiment', `crashStates.target: ${target} matches no Pod in the namespace ${namespace}`);
     const note = (await testbed.notes()).findLast(({ lane }) => lane === 'Events');
     const what = unready === undefined ? `the Pods of ${target} keep changing` : `the Pod ${unready.name} is not ready`;
     const why = note === undefined ? what : `${what}: ${note.label}`;
-    if (HOPELESS_REASONS.includes(unready?.waiting ?? '')) throw runEndFault('experiment', why);
+    if (HOPELESS_REASONS.includes(unready?.waiting ?? '')) throw runEndError('experiment', why);
     if (nowMs - beganMs > APPLICATION_START_MS)
-      throw runEndFault('nobody', `after ${APPLICATION_START_MS / 1000} s, ${why}`);
+      throw runEndError('nobody', `after ${APPLICATION_START_MS / 1000} s, ${why}`);
     if (unready !== undefined) onWait((await stuck.look([namespace])).trouble ?? what);
   }
 }

@@ -36,7 +36,8 @@ const quantileMsOf = (visits: readonly Visit[], quantile: number): number =>
 
 /**
  * The first crash ends the blackouts, since each further one would double that Pod's back-off. The remaining workloads are
- * then kept without this evidence. Faults: those of RUN_END_CODES.
+ * then kept without this evidence.
+ * @throws those of RUN_END_CODES.
  */
 export async function findReachedWorkloads(
   workloads: readonly ApplicationWorkload[],

@@ -4,7 +4,7 @@
  */
 import { sumDurationMs } from '#src/base/durations.ts';
 import { ALL_PODS_TARGET } from '#src/base/fault-targets.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 
 type WrittenFault = Record<string, unknown>;
@@ -82,14 +82,14 @@ class Fields {
 }
 
 function refuse(message: string): never {
-  throw new Fault('LAB_FILE', message, 'never');
+  throw new KontikiError('LAB_FILE', message, 'never');
 }
 
 /** The fields that may be ignored, since the fault is of the same kind without them. */
 const REFINEMENTS =
   /\.(correlation|options|oomScoreAdj|limit|buffer|peakrate|minburst|reorder|volumePath|methods|device|targetDevice|schedule|historyLimit|concurrencyPolicy|startingDeadlineSeconds|containerNames|memory\.workers|path)$/;
 
-/** Faults: LAB_FILE, which names the object and the field. */
+/** @throws LAB_FILE, which names the object and the field. */
 export function readChaosMeshObject(object: unknown): ChaosMeshReading {
   const {
     kind,

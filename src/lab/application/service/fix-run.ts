@@ -1,5 +1,5 @@
 /** Follows a failed run with the search for fixes: plays its trials in the same cluster, and saves the patch. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ApplicationExperiment, ApplicationVariant } from '../experiment.ts';
 import { counted, isFindingOfVisitors, listOpenFindings } from '../findings.ts';
 import { playApplication } from '../run.ts';

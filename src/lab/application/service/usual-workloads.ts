@@ -1,7 +1,7 @@
 /** The workloads that get the usual faults, in a run whose file names none. */
 import { type ApplicationWorkload, labelOfWorkload } from '#src/lab/manifests/workloads.ts';
 import type { ApplicationFaultEntry } from '../fault-entries.ts';
-import { type RunControl, runEndFault } from '../run-control.ts';
+import { type RunControl, runEndError } from '../run-control.ts';
 import type { ApplicationRun, ApplicationTestbed } from '../testbed.ts';
 import { findReachedWorkloads } from './blackouts.ts';
 import { usualFaultsOf } from './usual-faults.ts';
@@ -35,7 +35,7 @@ export class UsualWorkloads {
     return this.#workloads.length > 0 ? undefined : leftOut.join(', ') || 'it has no Pod';
   }
 
-  /** Faults: those of RUN_END_CODES. */
+  /** @throws those of RUN_END_CODES. */
   async keepThoseNeededBy(visitors: ServiceVisitors): Promise<void> {
     const { url } = visitors.spec;
     const all = this.#workloads;
@@ -48,6 +48,6 @@ export class UsualWorkloads {
     this.untested = { ...this.untested, unreached };
     if (this.#workloads.length > 0) return;
     const answer = `${url} gives ${visitors.visits.at(-1)!.summary} also while each workload is frozen`;
-    throw runEndFault('nobody', `${answer}, so it does not reach the application; give a URL that does`);
+    throw runEndError('nobody', `${answer}, so it does not reach the application; give a URL that does`);
   }
 }

@@ -1,8 +1,8 @@
 /** The visitors of a run: it starts them, measures the baseline, and keeps their requests. */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Visit } from '../history.ts';
 import type { AttemptSeries } from '../levels.ts';
-import { type RunControl, runEndFault } from '../run-control.ts';
+import { type RunControl, runEndError } from '../run-control.ts';
 import type { ApplicationTestbed } from '../testbed.ts';
 import { costOfVisits, disturbanceTestOf } from './costs.ts';
 import type { VisitorsSpec } from './service.ts';
@@ -39,7 +39,7 @@ export class ServiceVisitors {
   start(): void {
     const take = (visit: Visit): void => {
       if (this.#control.isOver || this.visits.push(visit) < VISITS_MAX) return;
-      this.#control.stop(runEndFault('nobody', `a run takes at most ${VISITS_MAX} requests; lower visitors.rate`));
+      this.#control.stop(runEndError('nobody', `a run takes at most ${VISITS_MAX} requests; lower visitors.rate`));
     };
     const stop = new AbortController();
     const ended = this.#testbed.visit(this.spec, take, stop.signal).catch((error: unknown) => {
@@ -86,7 +86,7 @@ export class ServiceVisitors {
     const advice = isAnswered
       ? "check the URL's path, or set visitors.headers or visitors.status"
       : "check the Service's selector and targetPort and any NetworkPolicy, or give a slow starter a readiness probe";
-    throw runEndFault('experiment', `${why}, although the Pods have been ready for ${REFUSAL_MS / 1000} s; ${advice}`);
+    throw runEndError('experiment', `${why}, although the Pods have been ready for ${REFUSAL_MS / 1000} s; ${advice}`);
   }
 
   /** Waits for a stretch in which the service meets its goal. Otherwise no fault could be blamed for a miss. */

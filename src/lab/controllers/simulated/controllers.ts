@@ -5,7 +5,7 @@
  * Read next: src/lab/controllers/stage.ts (the interface), gated-client.ts, programs.ts, bare-cluster.ts.
  */
 import { IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import { type Client, type ObjectWatch, writingVerbs } from '#src/client/client.ts';
 import type {
@@ -116,7 +116,7 @@ class SimulatedStage implements ControllerTestbed {
     for (let events = 0; !isOver; events += 1) {
       this.#simulation.signal?.throwIfAborted();
       if (events > EVENTS_MAX)
-        throw new Fault(
+        throw new KontikiError(
           'LAB_STORY',
           `a run has more than ${EVENTS_MAX} events; the controller may be in a loop`,
           'never',
@@ -125,7 +125,7 @@ class SimulatedStage implements ControllerTestbed {
         this.#world.runNext();
         await settle();
       } catch (error) {
-        this.#thrown.reject(new Fault('LAB_THREW', `unhandled: ${errorMessageOf(error)}`, 'never', error));
+        this.#thrown.reject(new KontikiError('LAB_THREW', `unhandled: ${errorMessageOf(error)}`, 'never', error));
       }
     }
     return await played;
@@ -192,7 +192,7 @@ class SimulatedStage implements ControllerTestbed {
     const clock = this.#world.clock();
     const log = createSimLog(clock, ({ message, fields }) => {
       if (message === IMPOSSIBLE_TRANSITION)
-        this.#thrown.reject(new Fault('LAB_THREW', `${message}: ${JSON.stringify(fields)}`, 'never'));
+        this.#thrown.reject(new KontikiError('LAB_THREW', `${message}: ${JSON.stringify(fields)}`, 'never'));
     });
     return { clock, log, random: createSimRandom(this.#prng.fork(name)) };
   }

@@ -5,7 +5,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { groupQualifiedResourceName, type ResourceRef } from '#src/api/resources.ts';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import {
   type Client,
   type ObjectWatch,
@@ -49,7 +49,7 @@ export function createGatedClient(client: Client, { gate, travel, by, onWatch }:
       results.push(result);
     }
     if (isLost)
-      throw new Fault('REPLICA_OUTCOME_UNKNOWN', 'the write timed out; it may or may not be applied', 'later');
+      throw new KontikiError('REPLICA_OUTCOME_UNKNOWN', 'the write timed out; it may or may not be applied', 'later');
     return results;
   };
 

@@ -6,7 +6,7 @@ import { NO_FAULTS_LABEL } from '#src/base/fault-targets.ts';
 import { clientPlacementOf } from '#src/lab/application/client-placement.ts';
 import type { ApplicationExperiment } from '#src/lab/application/experiment.ts';
 import { withOverlappingFaults } from '#src/lab/application/fault-entries.ts';
-import { type RunControl, runEndFault } from '#src/lab/application/run-control.ts';
+import { type RunControl, runEndError } from '#src/lab/application/run-control.ts';
 import { APPLICATION_START_MS } from '#src/lab/application/run.ts';
 import { CLIENT_POD } from '#src/lab/application/client-pod.ts';
 import type { LabApiConnection } from '../api-connection.ts';
@@ -24,14 +24,14 @@ interface ClientPodHost {
   signal: AbortSignal;
 }
 
-/** Faults: those of RUN_END_CODES. */
+/** @throws those of RUN_END_CODES. */
 export const startClientPod = (host: ClientPodHost): Promise<string> =>
   startPod(host, CLIENT_POD, {
     client: host.experiment.client.image,
     visitors: host.experiment.visitors && DEMO_IMAGE,
   });
 
-/** Returns the paths of the Pods that give the visitors further addresses. Faults: those of RUN_END_CODES. */
+/** Returns the paths of the Pods that give the visitors further addresses. @throws those of RUN_END_CODES. */
 export function startVisitorPods(host: ClientPodHost): Promise<string[]> {
   // A fault of the traffic with that one Pod means all visitors.
   const isNamed = withOverlappingFaults(host.experiment.faults).some(({ request }) =>
@@ -70,7 +70,7 @@ async function startPod(
     const { reason = 'Pending', message = '' } = pod.status?.containerStatuses?.[0]?.state?.waiting ?? {};
     const why = `${reason} ${message}`.trim();
     if (!HOPELESS_REASONS.includes(reason)) return why;
-    throw runEndFault('experiment', `the client's Pod does not start; its image must exist and have sh: ${why}`);
+    throw runEndError('experiment', `the client's Pod does not start; its image must exist and have sh: ${why}`);
   });
   return path;
 }

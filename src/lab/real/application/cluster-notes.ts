@@ -2,7 +2,7 @@
 import { text } from 'node:stream/consumers';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isClientPod } from '#src/lab/application/client-pod.ts';
 import type { ClusterNote } from '#src/lab/application/testbed.ts';
 import { type LabApiConnection, readWatchLines } from '../api-connection.ts';

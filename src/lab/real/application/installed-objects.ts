@@ -2,8 +2,8 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
-import { type RunControl, runEndFault } from '#src/lab/application/run-control.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
+import { type RunControl, runEndError } from '#src/lab/application/run-control.ts';
 import { APPLICATION_START_MS } from '#src/lab/application/run.ts';
 import { type ApplicationWorkload, groupIntoWorkloads } from '#src/lab/manifests/workloads.ts';
 import { ResourceDiscovery } from '#src/lab/story/discovery.ts';
@@ -36,7 +36,8 @@ export async function listWorkloads(api: LabApiConnection): Promise<ApplicationW
 
 /**
  * Applies parts of objects as `kubectl apply --server-side` does, and waits for the rollouts. So what an earlier patch
- * of the same object had, and this one lacks, is taken back. Faults: those of RUN_END_CODES.
+ * of the same object had, and this one lacks, is taken back.
+ * @throws those of RUN_END_CODES.
  */
 export async function applyPatch(
   api: LabApiConnection,
@@ -50,7 +51,7 @@ export async function applyPatch(
       const resource = await discovery.find(client, object.kind ?? '', object.apiVersion);
       await api.require(...serverSideApplyRequest(object, resource, 'kontiki-patch'));
     } catch (error) {
-      throw runEndFault(
+      throw runEndError(
         'experiment',
         `the patch of ${object.kind}/${object.metadata?.name} fails: ${errorMessageOf(error)}`,
       );

@@ -3,7 +3,7 @@
  * Read next: src/node/faults/instrument.ts (what the nodes report).
  */
 import { json } from 'node:stream/consumers';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { NodeInstrumentReport } from '#src/base/pod-faults.ts';
 import type { LaunchedCluster } from '#src/local/launch.cjs';
 import type { LabApiConnection } from '../api-connection.ts';

@@ -4,7 +4,7 @@ import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
-import { runEndFault } from '#src/lab/application/run-control.ts';
+import { runEndError } from '#src/lab/application/run-control.ts';
 import { CLIENT_POD } from '#src/lab/application/client-pod.ts';
 import { INGRESS_CONTROLLER_NAME, ingressClassNameOf, isOwnIngress } from '#src/network/ingress/classes.ts';
 import type { LabApiConnection } from '../api-connection.ts';
@@ -20,13 +20,13 @@ export interface SiteEntrance extends ServiceAddress {
   heedsAddresses: boolean;
 }
 
-/** Faults: those of RUN_END_CODES; an AbortError when the run ends. */
+/** @throws those of RUN_END_CODES; an AbortError when the run ends. */
 export async function waitForEntrance(api: LabApiConnection, url: string, signal: AbortSignal): Promise<SiteEntrance> {
   for (let looks = 0; ; await sleep(POLL_MS, undefined, { signal })) {
     const found = await findEntrance(api, url);
     if (typeof found !== 'string') return found;
     if ((await api.list<Pod>('/api/v1/pods')).every((pod) => isPodReady(pod) || isPodTerminal(pod))) looks += 1;
-    if (looks === LOOKS_MAX) throw runEndFault('experiment', found);
+    if (looks === LOOKS_MAX) throw runEndError('experiment', found);
   }
 }
 

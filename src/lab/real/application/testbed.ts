@@ -10,7 +10,7 @@ import {
   hasClientPod,
   injectsFaults,
 } from '#src/lab/application/experiment.ts';
-import { RunControl, runEndFault } from '#src/lab/application/run-control.ts';
+import { RunControl, runEndError } from '#src/lab/application/run-control.ts';
 import type { ApplicationTestbed } from '#src/lab/application/testbed.ts';
 import { explainMissingKubectl } from '#src/local/kubectl.ts';
 import { injectFault } from '#src/local/inject-fault.cjs';
@@ -56,8 +56,8 @@ export interface ApplicationCluster {
 }
 
 /**
- * Starts a cluster, installs the application, runs `work`, and removes it all. Faults: TEST_CLUSTER_*, and those of
- * RUN_END_CODES.
+ * Starts a cluster, installs the application, runs `work`, and removes it all.
+ * @throws TEST_CLUSTER_*, and those of RUN_END_CODES.
  */
 export async function withApplicationTestbed<T>(
   setup: ApplicationSetup,
@@ -81,7 +81,7 @@ export async function withApplicationTestbed<T>(
   const shells = new Map([['install', installer]]);
   const interrupt = (): void => {
     installer.close();
-    control.stop(runEndFault('nobody', 'the run was interrupted'));
+    control.stop(runEndError('nobody', 'the run was interrupted'));
   };
   signal.addEventListener('abort', interrupt, { signal: over.signal });
   try {
@@ -90,7 +90,7 @@ export async function withApplicationTestbed<T>(
     await health.failure();
     await prepareApplication(setup, { installer, api, control }).catch(async (error: unknown) => {
       const failure = await health.failure();
-      throw failure === undefined ? error : runEndFault('instrument', failure);
+      throw failure === undefined ? error : runEndError('instrument', failure);
     });
     const stalls = new StallMeter();
     const inPod = shellIn(CLIENT_POD_PATH, client.image === undefined ? 'visitors' : 'client');
@@ -160,7 +160,7 @@ async function launchRealCluster(options: { nodes: number; apply: unknown[] }): 
   const withoutImages = await requireEngineForImages(options.apply);
   const cluster = await launchCluster(LAUNCHER, { pods: 'real', faults: true, ...options }).catch((error: unknown) => {
     const { code = '', message } = error as NodeJS.ErrnoException;
-    throw MANIFEST_CODES.includes(code) ? runEndFault('experiment', message) : error;
+    throw MANIFEST_CODES.includes(code) ? runEndError('experiment', message) : error;
   });
   const api = new LabApiConnection(Number(new URL(cluster.server).port), {
     authorityPem: cluster.tls.ca,
@@ -187,13 +187,13 @@ async function prepareApplication(
     const result = await installer
       .run(install, { variables: variant.values, timeoutMs: INSTALL_MS })
       .finally(() => clearInterval(shown));
-    if (result.exitCode === undefined) throw runEndFault('nobody', `'install' did not finish: ${result.summary}`);
+    if (result.exitCode === undefined) throw runEndError('nobody', `'install' did not finish: ${result.summary}`);
     if (!result.isOk) {
       const missing = explainMissingKubectl(result.stderr);
-      if (missing !== undefined) throw runEndFault('nobody', `'install' cannot run: ${missing}`);
+      if (missing !== undefined) throw runEndError('nobody', `'install' cannot run: ${missing}`);
       const output = `${result.stdout}\n${result.stderr}`.split('\n').filter((line) => line.trim() !== '');
       const lines = output.slice(-INSTALL_OUTPUT_LINES).map((line) => `\n    ${line}`);
-      throw runEndFault('experiment', `'install' failed with exit code ${result.exitCode}${lines.join('')}`);
+      throw runEndError('experiment', `'install' failed with exit code ${result.exitCode}${lines.join('')}`);
     }
   }
   if (variant.patch.length > 0) await applyPatch(api, variant.patch, control);

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { quoteShellWord } from '#src/local/shell-word.ts';
 import type { Visit } from '#src/lab/application/history.ts';
-import { runEndFault } from '#src/lab/application/run-control.ts';
+import { runEndError } from '#src/lab/application/run-control.ts';
 import { VISIT_LATE_MS_MAX } from '#src/lab/application/service/costs.ts';
 import type { VisitorsSpec } from '#src/lab/application/service/service.ts';
 import type { OpenShell } from './client-shell.ts';
@@ -19,7 +19,7 @@ interface VisitTaker {
   signal: AbortSignal;
 }
 
-/** The shells share the rate. Resolves when `signal` has stopped them. Faults: those of RUN_END_CODES. */
+/** The shells share the rate. Resolves when `signal` has stopped them. @throws those of RUN_END_CODES. */
 export async function runLoadGenerators(
   shells: readonly OpenShell[],
   spec: VisitorsSpec & ServiceAddress,
@@ -69,7 +69,7 @@ function runLoadGenerator(open: OpenShell, spec: object, { take, signal }: Visit
     closed: (why) =>
       signal.aborted
         ? resolve()
-        : reject(runEndFault('instrument', `the load generator has ended: ${stderr.trim() || why}`)),
+        : reject(runEndError('instrument', `the load generator has ended: ${stderr.trim() || why}`)),
   });
   signal.addEventListener('abort', () => {
     shell.write('\n');

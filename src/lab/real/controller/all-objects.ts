@@ -4,7 +4,7 @@
  */
 import { NODE_PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { TestbedClock, TestbedWatchEvent } from '#src/lab/controllers/stage.ts';
 import {
   type LabApiConnection,
@@ -53,7 +53,7 @@ export class ClusterObjectCache {
     this.#failed = failed;
   }
 
-  /** Discovers all resources and starts watching them. Faults: LAB_CLUSTER. */
+  /** Discovers all resources and starts watching them. @throws LAB_CLUSTER. */
   async begin(): Promise<void> {
     const { groups } = await this.#api.require<{ groups: { name: string; preferredVersion: { version: string } }[] }>(
       'GET',
@@ -98,7 +98,7 @@ export class ClusterObjectCache {
         if (answer.statusCode === 404) continue;
         const { type, object } = JSON.parse(line) as LabWatchEvent;
         if (answer.statusCode !== 200 || type === 'ERROR')
-          throw new Fault('LAB_CLUSTER', `the experiment's watch of ${collection} failed: ${line}`, 'later');
+          throw new KontikiError('LAB_CLUSTER', `the experiment's watch of ${collection} failed: ${line}`, 'later');
         revision = object.metadata?.resourceVersion ?? revision;
         if (type !== 'BOOKMARK')
           this.#arrived(Number(revision), pathOf(resource, object), { type, object: withoutNodeProblems(object) });

@@ -1,7 +1,7 @@
 /** Runs a controller instance as a command on this machine. The command finds its API proxy through $KUBECONFIG. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { appendFileSync, closeSync, openSync, readFileSync } from 'node:fs';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
 import type { ControllerProgram } from './program.ts';

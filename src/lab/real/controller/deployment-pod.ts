@@ -67,7 +67,7 @@ export class ControllerUnderTestPod implements ControllerProgram {
     return (this.#setup.objects.get(`${this.#pods}/${this.#name}`) as { status?: PodStatus } | undefined)?.status ?? {};
   }
 
-  /** Creates the Pod. Faults: LAB_CLUSTER if the API server rejects it. */
+  /** Creates the Pod. @throws LAB_CLUSTER if the API server rejects it. */
   async start(): Promise<void> {
     const { controller, access, number, admin } = this.#setup;
     const { metadata, spec } = this.#template;

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import type { KubeObject } from '#src/api/object.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
 import type { ControllerInstance, ControllerRequestGate, TestbedClock } from '#src/lab/controllers/stage.ts';
@@ -68,7 +68,7 @@ export class ControllerInstances {
     this.#setup = setup;
   }
 
-  /** Starts a controller instance. Faults: LAB_CONTROLLER if the instance sends no request. */
+  /** Starts a controller instance. @throws LAB_CONTROLLER if the instance sends no request. */
   async start(gate: ControllerRequestGate): Promise<ControllerInstance> {
     const { controller, cluster, certificate, time, clock } = this.#setup;
     const token = randomUUID();
@@ -83,7 +83,7 @@ export class ControllerInstances {
     const port = await proxy.listen();
     if (this.#isOver) {
       proxy.close();
-      throw new Fault('LAB_CONTROLLER', 'the run is over', 'never');
+      throw new KontikiError('LAB_CONTROLLER', 'the run is over', 'never');
     }
     const program = this.#programOf({ port, token });
     const started = program.start();
@@ -108,7 +108,7 @@ export class ControllerInstances {
       const what = program.exits < EXITS_MAX ? `ran for ${START_MS_MAX / 1000} s` : `exited ${EXITS_MAX} times`;
       const where = controller.type === 'run' ? 'the kubeconfig in $KUBECONFIG' : 'its in-cluster configuration';
       const message = `the controller ${what} without a request for an object; it has to use ${where}. Its last output:`;
-      throw new Fault('LAB_CONTROLLER', `${message}\n${await program.lastWords()}`, 'never');
+      throw new KontikiError('LAB_CONTROLLER', `${message}\n${await program.lastWords()}`, 'never');
     }
     return instance;
   }

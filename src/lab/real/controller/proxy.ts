@@ -12,7 +12,7 @@ import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import type { KubeObject } from '#src/api/object.ts';
 import { decodeProtobuf, isProtobufEnvelope } from '#src/api/protobuf.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ControllerRequestGate } from '#src/lab/controllers/stage.ts';
 import { API_BODY_BYTES_MAX, parseYamlBody } from '#src/server/apiserver/body.ts';
 import { type RequestInfo, requestInfoOf } from '#src/server/apiserver/request-info.ts';

@@ -3,7 +3,7 @@
  * replaced only if emptying does not restore its initial state.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
 import type { TestbedClock } from '#src/lab/controllers/stage.ts';
 import { readAdminCredentials } from '#src/local/admin.ts';
@@ -73,7 +73,7 @@ export class ReusableLabCluster {
 
   /**
    * Resolves with a cluster that contains nothing from earlier runs except the CustomResourceDefinitions of `setup`.
-   * Faults: LAB_CLUSTER, LAB_COMMAND.
+   * @throws LAB_CLUSTER, LAB_COMMAND.
    */
   async clean(): Promise<LabClusterConnection> {
     if (this.#connected !== undefined) {
@@ -113,7 +113,8 @@ export class ReusableLabCluster {
       config: { runtime: needsImages ? 'auto' : 'process', telemetry: false, times: TIMES },
     });
     this.#pid = runningNodePid(local.layout, LAB_NODE_NAME);
-    if (this.#pid === undefined) throw new Fault('LAB_CLUSTER', "the experiment's node ended after its start", 'later');
+    if (this.#pid === undefined)
+      throw new KontikiError('LAB_CLUSTER', "the experiment's node ended after its start", 'later');
     time.pids.add(this.#pid);
     const port = local.shape.sharedPort;
     const credentials = readAdminCredentials(local.layout);

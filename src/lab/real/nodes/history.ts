@@ -7,7 +7,7 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { createPrng, type Prng } from '#src/sim/random.ts';
 import { UsageError } from '#src/local/usage-error.ts';
@@ -90,7 +90,7 @@ export async function prepareHistoryFolder(folder: string): Promise<string | und
   return folder;
 }
 
-/** Starts the clients. Faults: LAB_HISTORY if no node answers. */
+/** Starts the clients. @throws LAB_HISTORY if no node answers. */
 export async function recordHistory(options: HistoryOptions): Promise<HistoryRecorder> {
   const recorder = new HistoryRecorder(options);
   await recorder.start();
@@ -148,7 +148,7 @@ export class HistoryRecorder {
       await (await prepareOutputFile(path)).write(this.#lines.map((line) => `${JSON.stringify(line)}\n`).join(''));
     }
     if (isCut)
-      throw new Fault(
+      throw new KontikiError(
         'LAB_HISTORY',
         `${path} ends after ${LINES_MAX} lines; give the experiment a shorter 'duration'`,
         'never',
@@ -183,7 +183,11 @@ export class HistoryRecorder {
       if (isAnswered(line.code)) return line;
       await sleep(RETRY_MS);
     } while (performance.now() < endMs);
-    throw new Fault('LAB_HISTORY', `no node answered the history's clients for ${SETTLE_MS_MAX / 1000} s`, 'later');
+    throw new KontikiError(
+      'LAB_HISTORY',
+      `no node answered the history's clients for ${SETTLE_MS_MAX / 1000} s`,
+      'later',
+    );
   }
 
   async #operate(client: number, wanted: Verb, group: string): Promise<HistoryLine> {

@@ -15,7 +15,7 @@ import { TRIGGERED_FAULTS_FILE, FAULT_LEASES_FILE } from '#src/drivers/experimen
 import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, type ExperimentVariant } from '#src/host/experiment.ts';
 import { type ExperimentWorld, type LabVariant, replicaSettingsOfVariant } from '#src/lab/measurement/experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
-import { Fault, errorMessageOf } from '#src/base/fault.ts';
+import { KontikiError, errorMessageOf } from '#src/base/errors.ts';
 import { createGitIgnoredDirectory, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import type { FaultCondition, FaultTarget } from '#src/sim/fault-target.ts';
 import { standingLeasesOf } from './local-conditions.ts';
@@ -112,8 +112,8 @@ export class LocalLabCluster {
   }
 
   /**
-   * Starts the cluster. `config` has the format of `kontiki up --config`. Faults: LAB_FOREIGN_DATA if the directory
-   * does not belong to an experiment.
+   * Starts the cluster. `config` has the format of `kontiki up --config`.
+   * @throws LAB_FOREIGN_DATA if the directory does not belong to an experiment.
    */
   async up({ nodes, port, config = {} }: { nodes: number; port: number; config?: object }): Promise<void> {
     await stopExperiment(this.layout.directory);
@@ -333,7 +333,7 @@ function begin(
       if (code === 0) resolve();
       else {
         const why = errorOutput() || `it ended with ${signal ?? `code ${code}`}`;
-        reject(new Fault('LAB_COMMAND', `'kontiki ${args[0]}' failed: ${why}`, 'later'));
+        reject(new KontikiError('LAB_COMMAND', `'kontiki ${args[0]}' failed: ${why}`, 'later'));
       }
     });
   });
@@ -373,7 +373,7 @@ export async function stopExperiment(directory: string): Promise<boolean> {
   const ending = join(directory, ENDING);
   if (!isOfExperiment(directory)) {
     const message = `${directory} was not made by an experiment, and is left alone; name another directory with --data`;
-    throw new Fault('LAB_FOREIGN_DATA', message, 'never');
+    throw new KontikiError('LAB_FOREIGN_DATA', message, 'never');
   }
   // Rename the owner file to prevent restarts: a killed node is restarted only while this file exists.
   if (existsSync(owner)) renameSync(owner, ending);

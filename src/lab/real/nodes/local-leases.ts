@@ -4,7 +4,7 @@
  * is not what the experiment's file says. `lapse` reports that.
  * Read next: src/drivers/experiment/leases.ts (a node's side).
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { FAULT_LEASE_MS_MAX, type InjectedFaultLease } from '#src/drivers/experiment/leases.ts';
 

@@ -24,7 +24,7 @@ import {
   type ExperimentWorld,
   type LabVariant,
 } from '#src/lab/measurement/experiment.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { LocalLabCluster, LOCALLY_INJECTABLE_FAULTS } from './local-cluster.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import { readLocalTopology, nodeApiUrl } from '#src/local/layout.ts';
@@ -183,7 +183,7 @@ async function startFor(
       await cluster.setConditions(world);
       return cluster;
     } catch (error) {
-      if (isFault(error, 'LAB_RULES')) return outcomeOfThrownError(run, error);
+      if (isKontikiError(error, 'LAB_RULES')) return outcomeOfThrownError(run, error);
       const broken = brokenRuleOf(errorMessageOf(error)) ?? brokenRuleIn(cluster);
       if (broken !== undefined) return failedRunOutcome(run, 'broken-rule', broken);
       why = errorMessageOf(error);

@@ -35,7 +35,8 @@ export async function restartUnlessStopped(
 }
 
 /**
- * Resolves when no restart is in progress. Call it only after new restarts have been prevented. Faults: CLI_TIMEOUT.
+ * Resolves when no restart is in progress. Call it only after new restarts have been prevented.
+ * @throws CLI_TIMEOUT.
  */
 export async function waitForPendingRestarts(directory: string): Promise<void> {
   await waitFor('the end of a restart that is under way', RESTART_MS_MAX, async () =>

@@ -31,7 +31,7 @@ const BUILT_IN_STORY_FILES = [
 export const readBuiltInStories = (): ActorStory[] =>
   BUILT_IN_STORY_FILES.flatMap((name) => readActorStories(shippedStoriesPath(name)));
 
-/** Faults: UsageError, LAB_FILE. */
+/** @throws UsageError, LAB_FILE. */
 export function readActorStories(given: string): ActorStory[] {
   const path = experimentPath(given);
   const file = { path, text: readExperimentFileText(path) };

@@ -7,7 +7,7 @@ import { closeSync, constants, existsSync, mkdtempSync, openSync, readSync, rmSy
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { formatUserValue } from '#src/base/shape.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -20,7 +20,7 @@ import { UsageError } from '#src/local/usage-error.ts';
 export const BUILT_IN_CONSENSUS_CORE_NAME = 'kontiki';
 const PACE: ConsensusCoreTiming = { tickMs: 10, electionMs: 250, heartbeatMs: 50 };
 
-/** Loads the chosen consensus implementation. Faults: LAB_RULES if the module cannot be loaded. */
+/** Loads the chosen consensus implementation. @throws LAB_RULES if the module cannot be loaded. */
 export async function loadConsensusCore(
   choice: ConsensusCoreChoice | undefined,
   { pace = PACE, rules }: { pace?: ConsensusCoreTiming; rules?: Partial<RaftRules> | undefined } = {},
@@ -30,14 +30,14 @@ export async function loadConsensusCore(
   if (typeof choice !== 'string') return { make: (start) => new ProgramCore(choice.run, start) };
   const make = await loadFreshModuleExport(choice);
   if (typeof make === 'function') return { make: make as CoreMaker['make'] };
-  throw new Fault('LAB_RULES', `${choice} must export its core as 'export default (start) => …'`, 'never');
+  throw new KontikiError('LAB_RULES', `${choice} must export its core as 'export default (start) => …'`, 'never');
 }
 
 const SHIPPED_CORE = /^cluster-config\/experiments\/cores\/[\w-]+\.[jt]s$/;
 
 /**
  * Parses the argument that selects a consensus implementation, such as `kontiki`, `./core.ts` or `python3 raft.py`.
- * Faults: UsageError if the module does not exist.
+ * @throws UsageError if the module does not exist.
  */
 export function parseConsensusCoreChoice(given: string): ConsensusCoreChoice {
   if (given === BUILT_IN_CONSENSUS_CORE_NAME) return BUILT_IN_CONSENSUS_CORE_NAME;
@@ -148,14 +148,18 @@ class ProgramCore implements Core {
     try {
       answer = JSON.parse(text) as Answer;
     } catch (error) {
-      throw new Fault(
+      throw new KontikiError(
         'LAB_CORE',
         `the program wrote ${formatUserValue(text)}: not a JSON object (${errorMessageOf(error)})`,
         'never',
       );
     }
     if (typeof answer !== 'object' || answer === null || !Array.isArray(answer.works ?? []))
-      throw new Fault('LAB_CORE', `the program wrote ${formatUserValue(text)}; it must be { "works": [ … ] }`, 'never');
+      throw new KontikiError(
+        'LAB_CORE',
+        `the program wrote ${formatUserValue(text)}; it must be { "works": [ … ] }`,
+        'never',
+      );
     this.#state = answer;
     for (const { decided, ...work } of answer.works ?? [])
       this.#works.push(
@@ -261,7 +265,7 @@ class Line {
       .slice(-LAST_WORDS);
     this.close();
     const lastOutput = words === '' ? '' : `; last output: ${words}`;
-    throw new Fault('LAB_CORE', `the program '${this.#run.join(' ')}' ${what}${lastOutput}`, 'never');
+    throw new KontikiError('LAB_CORE', `the program '${this.#run.join(' ')}' ${what}${lastOutput}`, 'never');
   }
 }
 

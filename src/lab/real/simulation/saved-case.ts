@@ -1,6 +1,6 @@
 /** Reads the failing test case that `kontiki sim --search` has saved. */
 import { readFile } from 'node:fs/promises';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import {
   objectValidator,
   listValidator,
@@ -21,8 +21,8 @@ const core: Validator = (value, place) =>
   );
 
 /**
- * Reads and validates a test case that the simulator's search has saved. Faults: UsageError that names the invalid
- * field.
+ * Reads and validates a test case that the simulator's search has saved.
+ * @throws UsageError that names the invalid field.
  */
 export async function readSavedSimulationCase(path: string): Promise<ReplayableSimCase & { code: CodeUnderTest }> {
   let read: Partial<ReplayableSimCase & { code: CodeUnderTest }> | null;

@@ -1,7 +1,7 @@
 /** Builds and founds the cluster of an experiment with whole simulated nodes, as its file and its variant describe it. */
 import { loadStateMachineOverrides } from '#actors/lifecycles.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { checkedRules } from '#src/consensus/raft/rule-answers.ts';
 import type { Replica, ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
@@ -71,7 +71,7 @@ export class ExperimentCluster {
   #isFounded = false;
   #api: ExperimentApi | undefined;
 
-  /** Faults: LAB_LIFECYCLE. */
+  /** @throws LAB_LIFECYCLE. */
   constructor(run: ExperimentRun, modules: VariantModules, settle: () => Promise<void>) {
     const { world, variant, seed } = run;
     this.#run = run;

@@ -2,7 +2,7 @@
  * Lets a core (cores/core.ts) stand where a server's replica stands. The core's host already proposes, reads and applies;
  * this file adds what a whole node needs besides: who leads, and a status. Members never change, and nothing is compacted.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { ReadFreshness, StoreView } from '#src/base/store/view.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { RaftMembership, Replica, ReplicaOptions, ReplicaStatus } from '#src/consensus/replica/replica.ts';
@@ -29,7 +29,9 @@ export async function createCoreReplica(options: CoreReplicaOptions): Promise<Re
   );
   const leadership = new CoreLeadership(host, options.host);
   const refuse = (): Promise<never> =>
-    Promise.reject(new Fault('LAB_CORE_LACKS', 'a core has fixed members, and takes only transactions', 'never'));
+    Promise.reject(
+      new KontikiError('LAB_CORE_LACKS', 'a core has fixed members, and takes only transactions', 'never'),
+    );
   const ageMs = (): number | undefined =>
     leadership.lastLedMs === undefined
       ? undefined
@@ -83,7 +85,7 @@ async function confirm(host: CoreHost, freshness: ReadFreshness, how: { deadline
   if (revision !== undefined && host.store.revision >= revision) return host.store;
   const view = await host.reads.confirm(freshness, how);
   if (revision === undefined || view.revision >= revision) return view;
-  throw new Fault(
+  throw new KontikiError(
     'REPLICA_FUTURE_REVISION',
     `revision ${revision} was asked for, this node has ${view.revision}`,
     'later',

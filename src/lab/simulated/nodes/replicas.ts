@@ -2,7 +2,7 @@
  * Builds the replica of each server of an experiment, and stands at its ports: it shows the protocol's messages to the
  * instruments, charges the work of writes, and puts a core in the place of Kontiki's replica.
  */
-import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -122,7 +122,7 @@ export class ExperimentReplicas implements ObservedGroup {
       const { work } = this.#cluster.network.fabric;
       if (work === undefined) return propose(withStoredFences(transactions), how);
       if (work.isFull(options.self))
-        return Promise.reject(new Fault('REPLICA_OVERLOADED', "the queue of 'work' is full", 'later'));
+        return Promise.reject(new KontikiError('REPLICA_OVERLOADED', "the queue of 'work' is full", 'later'));
       const size = { count: transactions.length, bytes: valueBytesOf(transactions) };
       const turn = new Promise<void>((resolve) => work.request(options.self, size, () => clock.run(resolve)));
       return turn.then(() => propose(withStoredFences(transactions), how));
@@ -141,10 +141,10 @@ export class ExperimentReplicas implements ObservedGroup {
     const records = this.#records.get(self) ?? [];
     this.#records.set(self, records);
     const onFatal = (error: unknown): void => {
-      if (isFault(error, 'LAB_CORE')) this.#onCoreFault(error.message);
-      else if (!isFault(error))
+      if (isKontikiError(error, 'LAB_CORE')) this.#onCoreFault(error.message);
+      else if (!isKontikiError(error))
         this.#cluster.report({ kind: 'consensus', message: `${self}: ${errorMessageOf(error)}` });
-      options.onFatal(new Fault('REPLICA_FAILED', errorMessageOf(error), 'elsewhere', error));
+      options.onFatal(new KontikiError('REPLICA_FAILED', errorMessageOf(error), 'elsewhere', error));
     };
     const host = {
       maker,
@@ -171,7 +171,7 @@ export class ExperimentReplicas implements ObservedGroup {
       this.#coreReplicas.push(replica);
       return replica;
     } catch (error) {
-      if (isFault(error, 'LAB_CORE')) this.#onCoreFault(error.message);
+      if (isKontikiError(error, 'LAB_CORE')) this.#onCoreFault(error.message);
       throw error;
     }
   }

@@ -1,5 +1,5 @@
 /** Starts what runs on the simulated nodes of a measurement: its story, with the models and meters that this needs. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import {
   type ExperimentRunOutcome,
   type ExperimentWorld,

@@ -4,7 +4,7 @@
  * next step.
  */
 import type { Node } from '#src/api/objects/node.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { type AcmeAccount, type AcmeProgress, acmeRetryAfterMs } from '#src/base/ports/acme.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
@@ -77,7 +77,7 @@ export async function stepAcmeOrder(order: StoredAcmeOrder, keyPem: string, grou
     if (ageMs < CHECK_MS_MAX) return afterWait(later, Math.min(progress.againMs ?? 0, CHECK_MS_MAX));
     return failed(order, clock, `the authority has not decided within ${CHECK_MS_MAX / 60_000} minutes`);
   } catch (error) {
-    const mayAnswerLater = isFault(error) && error.retry === 'later' && ageMs < CHECK_MS_MAX;
+    const mayAnswerLater = isKontikiError(error) && error.retry === 'later' && ageMs < CHECK_MS_MAX;
     const waitMs = acmeRetryAfterMs(error);
     return mayAnswerLater ? afterWait(later, waitMs) : failed(order, clock, errorMessageOf(error), waitMs);
   }

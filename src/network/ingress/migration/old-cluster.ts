@@ -10,7 +10,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { CLASS_ADDRESSES_ANNOTATION } from '../class/entrance.ts';
 import { INGRESS_CLASS_NAME, ingressClassOf } from '../classes.ts';
 import type { AnyGatewayRoute } from '../gateway/objects.ts';

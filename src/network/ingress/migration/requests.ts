@@ -9,7 +9,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { annotationKeyOf } from '../annotations.ts';
 import { wildcardOverHost } from '../listeners.ts';
 import type { CompiledRoutePattern } from '../match.ts';

@@ -1,5 +1,5 @@
 /** The node's cache of Traefik's Middlewares and TLSOptions. It starts when the first Ingress names one. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { MetadataOnlyObject, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
@@ -42,7 +42,7 @@ export function createTraefikObjectCache(
         isStopped || (definitions?.isSynced() === true && watches.every((one) => one.isReady()));
       for (let waitedMs = 0; !isListed(); waitedMs += POLL_MS) {
         if (waitedMs >= LIST_MS_MAX)
-          throw new Fault('INGRESS_NOT_LISTED', "Traefik's Middlewares were not listed in time", 'later');
+          throw new KontikiError('INGRESS_NOT_LISTED', "Traefik's Middlewares were not listed in time", 'later');
         await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
       }
     },

@@ -6,7 +6,7 @@
  * many home routers forward 443 to 8443, and keep 443 for the LAN. So an entry point is public only if the user says so, or if every
  * way in that may be public leads to it.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { PRIVATE_NAME, PUBLIC_NAME } from '../class/entrance.ts';
 import { type ControllerAddress, isWebPort } from './controller-addresses.ts';
 import { type Reach, type ReachChoices, statedReachOf } from './reach.ts';

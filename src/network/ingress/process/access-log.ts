@@ -18,7 +18,7 @@ export interface AccessLogFile {
   files(): readonly number[];
 }
 
-/** Opens the access log. `bytesMax` is undefined if another process rotates the file. Faults: those of openSync. */
+/** Opens the access log. `bytesMax` is undefined if another process rotates the file. @throws those of openSync. */
 export function openAccessLogFile(path: string, bytesMax: number | undefined): AccessLogFile {
   if (isSharedLog(path)) return openSharedLog(path);
   let file = openSync(path, 'a+', 0o600);

@@ -1,6 +1,6 @@
 /** The responses that the proxy generates itself, without a Pod: a line of text, or a gRPC status for gRPC clients. */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { type HttpHeaderField, isHopByHopField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import { type DownstreamClient, headerField, type ProxyRequest, requestFieldValue } from './downstream.ts';
 

@@ -4,7 +4,7 @@
  * Read next: spool-space.ts (the budgets), forward.ts (the user).
  */
 import type { FileHandle } from 'node:fs/promises';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { SpoolSpace } from './spool-space.ts';
 
 /** It equals the default body limit, so that most sites never use the disk. */

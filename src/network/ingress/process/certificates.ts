@@ -4,7 +4,7 @@
  */
 import { createHash, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createSniCertificateIndex } from '#src/network/ingress/match.ts';
 import { SortedRoutingEntries } from '#src/network/ingress/parts.ts';
 import type { IngressCertificate, MutualTlsSettings, RoutingListener } from '#src/network/ingress/route.ts';

@@ -6,7 +6,7 @@ import { createSocket, type Socket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
 import type { RoutingListener } from '#src/network/ingress/route.ts';
 import type { BalancedEndpoint } from './balance.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { bindToAbsentAddress } from '#src/drivers/system/free-bind.ts';
 
 /** The maximum number of concurrent clients on one port. Each needs a socket. */

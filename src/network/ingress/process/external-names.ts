@@ -4,7 +4,7 @@
  * who can reach them.
  */
 import { lookup } from 'node:dns/promises';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isLocalAddress } from '#src/drivers/trust.ts';
 import type { BackendPool } from '#src/network/ingress/route.ts';
 

@@ -6,7 +6,7 @@
 import { bodyTooLargeReply, requestBodyBytesMaxOf } from '#src/network/ingress/body-limit.ts';
 import type { HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import type { IngressRoute, RouteRetryPolicy } from '#src/network/ingress/route.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { replyToException, sendLocalReply } from './answers.ts';
 import type { ConnectionOrigin, ProxyExchange, ProxyRequest, ProxyResponseHead } from './downstream.ts';
 import type { PodBalancer, PodBalancerChoice } from './balance.ts';

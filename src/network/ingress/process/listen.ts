@@ -1,7 +1,7 @@
 /** Opens the proxy's ports: 80 and 443 if possible, otherwise the first free pair of high ports. */
 import type { Server } from 'node:net';
 import { handoverSocketName } from '#src/base/ports/socket-handover.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { bindToAbsentAddress } from '#src/drivers/system/free-bind.ts';
 
 const USUAL = { http: 80, https: 443 };

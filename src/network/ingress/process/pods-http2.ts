@@ -2,7 +2,7 @@
 import { connect as connectHttp2, constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { type HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import type { BalancedEndpoint } from './balance.ts';
 import { fromHttp2Headers, toHttp2Headers, toHttp2Trailers } from './answers.ts';

@@ -8,7 +8,7 @@
  * Read next: ../announce.ts (the node's messages), serving.ts (what a worker does), workers.ts (several workers).
  */
 import type { Server } from 'node:net';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { handoverSocketName, type SocketHandover, type SocketHandoverOffer } from '#src/base/ports/socket-handover.ts';
 import type {
   IngressProxyQuery,

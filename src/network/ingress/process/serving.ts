@@ -4,7 +4,7 @@
  * Read next: listeners.ts (where clients come in), client.ts, handler.ts, client-certificates.ts.
  */
 import { BlockList } from 'node:net';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { hostPatternSpecificity } from '#src/network/ingress/listeners.ts';
 import {
   INGRESS_PROXY_DRAIN_MS_MAX,

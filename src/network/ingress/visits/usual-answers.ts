@@ -41,7 +41,7 @@ export class UsualAnswers {
     for (const key of this.#sorts.keys()) if (isGone(key)) this.#isChanged = this.#sorts.delete(key);
   }
 
-  /** Reads the file, unless that has succeeded before. Faults: those of the file. */
+  /** Reads the file, unless that has succeeded before. @throws those of the file. */
   async load(): Promise<void> {
     if (this.#isLoaded) return;
     const stored = parseUsualAnswers((await this.#file.read()) ?? '{}');
@@ -50,7 +50,7 @@ export class UsualAnswers {
     this.#isLoaded = true;
   }
 
-  /** Writes the file if something has changed. Faults: those of the file. */
+  /** Writes the file if something has changed. @throws those of the file. */
   async sync(): Promise<void> {
     await this.load();
     if (!this.#isChanged) return;

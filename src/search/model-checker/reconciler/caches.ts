@@ -33,7 +33,7 @@ type ApiRequest = Extract<ReconcilerRequest, { do: 'get' | 'list' | 'write' }>;
 /** A handler that writes can keep its own cache behind. */
 const CATCH_UP_CHANGES_MAX = 1000;
 
-/** Faults: LAB_CONTROLLER. */
+/** @throws LAB_CONTROLLER. */
 export function watchesOfHello(hello: ReconcilerHello, { kinds }: ObjectPool): ReconcilerWatches {
   const find = ({ apiVersion, kind }: { apiVersion: string; kind: string }): ApiKind => {
     const found = kinds.named(kind, apiVersion);
@@ -126,7 +126,7 @@ export class ReconcilerCaches {
     this.#notify(draft, slot, view.cache.get(slot), to);
   }
 
-  /** Faults: SIM_RECONCILER_UNJUDGED. */
+  /** @throws SIM_RECONCILER_UNJUDGED. */
   catchUp(draft: StateDraft, resource: ApiKind, lag: number, seeNext = () => this.seeNext(draft, resource)): void {
     for (let count = 0; this.viewOf(draft, resource).unseen.length > lag; count += 1) {
       if (count === CATCH_UP_CHANGES_MAX)

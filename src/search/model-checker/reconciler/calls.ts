@@ -41,7 +41,7 @@ export class ReconcilerCalls extends ReconcilerCallTree {
     this.#process = setup.process;
   }
 
-  /** Repeats each run, or a sample of that size, in a process of its own. Faults: SIM_RECONCILER_UNREPEATABLE. */
+  /** Repeats each run, or a sample of that size, in a process of its own. @throws SIM_RECONCILER_UNREPEATABLE. */
   async confirm(goesOn: () => boolean, sampleSize = Infinity): Promise<boolean> {
     const left = sampleOf([...this.#unconfirmed], sampleSize).values();
     const work = async (): Promise<void> => {

@@ -30,7 +30,7 @@ export const failsOnOwnObject = ({ reconciler }: StateDraft, error = ''): boolea
 
 export const saysNotFound = (error: string, name: string): boolean => error.includes(`"${name}" not found`);
 
-/** Faults: SIM_RECONCILER_UNJUDGED. */
+/** @throws SIM_RECONCILER_UNJUDGED. */
 export function refuseLimitsOfModel(
   state: StateDraft,
   { task, error = '', isCalmRunStuck, primaries, idleParts }: RestingReconcile,

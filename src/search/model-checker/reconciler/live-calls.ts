@@ -5,7 +5,7 @@
  * A process cannot go back, so each state may be continued in only one way. The exception is a rehearsal, which is stopped
  * before it changes anything. To the process it is a resync in which a request fails, as may happen on a cluster.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { StateDraft } from '../state.ts';
 import {
   exchangeInStoryTime,

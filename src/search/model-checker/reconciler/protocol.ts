@@ -1,7 +1,7 @@
 /** One process of a user's reconciler, and the lines of JSON that it exchanges with the search (docs/reference/reconcilers.md). */
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { LineProcess, LineProcessCommand } from '#src/base/ports/line-process.ts';
 import {
   booleanValidator,
@@ -79,12 +79,14 @@ export type ReconcilerApiCall = ReturnType<typeof API_CALL>;
 export type ReconcilerMessage = ReconcilerApiCall | ReturnType<typeof DONE> | { random: true };
 
 /** The program or its file is wrong. */
-export const reconcilerMistake = (message: string): Fault => new Fault('LAB_CONTROLLER', message, 'never');
+export const reconcilerMistake = (message: string): KontikiError =>
+  new KontikiError('LAB_CONTROLLER', message, 'never');
 /** The reconciler may be right, but the search cannot judge it. */
-export const reconcilerUnjudged = (message: string): Fault => new Fault('SIM_RECONCILER_UNJUDGED', message, 'never');
+export const reconcilerUnjudged = (message: string): KontikiError =>
+  new KontikiError('SIM_RECONCILER_UNJUDGED', message, 'never');
 /** The reconciler's answers cannot be remembered, so it needs a live process (live-calls.ts). */
-export const reconcilerUnrepeatable = (message: string): Fault =>
-  new Fault('SIM_RECONCILER_UNREPEATABLE', message, 'never');
+export const reconcilerUnrepeatable = (message: string): KontikiError =>
+  new KontikiError('SIM_RECONCILER_UNREPEATABLE', message, 'never');
 
 interface StartOptions {
   readonly otherVersions?: readonly ApiKind[];
@@ -97,7 +99,7 @@ export class ReconcilerProcess {
   readonly #lines: LineProcess;
   #isInRun = false;
 
-  /** Faults: LAB_CONTROLLER. */
+  /** @throws LAB_CONTROLLER. */
   static async start(
     ports: ReconcilerPorts,
     command: ReconcilerCommand,
@@ -129,7 +131,7 @@ export class ReconcilerProcess {
       return new ReconcilerProcess(lines, HELLO(reply, ''));
     } catch (error) {
       lines.stop();
-      if (isFault(error, 'SIM_RECONCILER_UNJUDGED')) throw error;
+      if (isKontikiError(error, 'SIM_RECONCILER_UNJUDGED')) throw error;
       throw reconcilerMistake(`the reconciler did not say what it watches: ${errorMessageOf(error)}`);
     }
   }
@@ -151,10 +153,10 @@ export class ReconcilerProcess {
     }
   }
 
-  /** Faults: LAB_CONTROLLER, SIM_RECONCILER_UNJUDGED. */
+  /** @throws LAB_CONTROLLER, SIM_RECONCILER_UNJUDGED. */
   async exchange(line: string): Promise<string> {
     const reply = await this.#lines.exchange(line, ANSWER_MS).catch((error: unknown) => {
-      if (!isFault(error, 'LINE_PROCESS_SILENT')) throw reconcilerUnjudged(errorMessageOf(error));
+      if (!isKontikiError(error, 'LINE_PROCESS_SILENT')) throw reconcilerUnjudged(errorMessageOf(error));
       throw reconcilerUnjudged(`the reconciler waits for something outside the API: ${errorMessageOf(error)}`);
     });
     // The caller parses it too, and most lines are large requests.

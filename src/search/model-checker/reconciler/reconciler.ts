@@ -59,7 +59,7 @@ export class StoryReconciler {
   readonly #loops: ClusterLoops;
   readonly #setup: ReconcilerSetup;
 
-  /** Starts the process. Faults: LAB_CONTROLLER, SIM_RECONCILER_UNJUDGED. */
+  /** Starts the process. @throws LAB_CONTROLLER, SIM_RECONCILER_UNJUDGED. */
   static async create(setup: ReconcilerSetup): Promise<StoryReconciler> {
     const { ports, spec, pool, store } = setup;
     const options = {

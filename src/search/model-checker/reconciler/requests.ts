@@ -3,7 +3,7 @@ import { ApiError, isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { parseFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Deletion, PatchType, Write } from '#src/client/client.ts';
 import { parseRequestTarget, type ResourceRoute } from '#src/server/apiserver/request-path.ts';
@@ -70,7 +70,7 @@ const SUBRESOURCES = [
   'approval',
 ];
 
-/** Faults: SIM_RECONCILER_UNJUDGED for a request that the search lacks. */
+/** @throws SIM_RECONCILER_UNJUDGED for a request that the search lacks. */
 export function requestOfMessage(message: ReconcilerMessage, pool: ObjectPool): ReconcilerRequest {
   if ('random' in message) return { do: 'random' };
   if ('done' in message) {

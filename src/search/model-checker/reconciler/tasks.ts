@@ -32,7 +32,7 @@ export class ReconcileTasks {
     this.#controllers = controllers;
   }
 
-  /** Faults: LAB_CONTROLLER. */
+  /** @throws LAB_CONTROLLER. */
   of({ controller = 0, namespace: given = '', name }: ReconcileKey): ReconcileTask {
     const own = this.#controllers[controller];
     if (own === undefined)

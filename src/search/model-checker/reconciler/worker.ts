@@ -8,7 +8,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { terminatingNamespaceError } from '#src/server/registry/namespaces.ts';
 import { notFoundError } from '#src/server/registry/refusals.ts';
 import {

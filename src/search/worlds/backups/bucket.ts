@@ -7,7 +7,7 @@
  *   bucket lock   no versions; an object can be neither overwritten nor deleted for a time (Cloudflare R2)
  *   few rights    the key may not list unfinished uploads
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpFetchOptions, HttpFetchResult } from '#src/base/ports/http.ts';
 import type { SimBackupPlace } from './place.ts';
@@ -45,7 +45,7 @@ export class SimBucket {
     const { pathname, searchParams: query } = new URL(request.url);
     const key = decodeURIComponent(pathname).split('/').slice(2).join('/');
     await this.#place.call(clock, request.method === 'DELETE' || query.size > 0 ? '' : key);
-    if (this.#place.isAway) throw new Fault('HTTP_CONNECT', `${this.#place.name} does not answer`, 'later');
+    if (this.#place.isAway) throw new KontikiError('HTTP_CONNECT', `${this.#place.name} does not answer`, 'later');
     if (this.#place.isReadOnly && request.method !== 'GET') return refusal(403, 'AccessDenied');
     if (key === '') return this.#answerAboutBucket(query);
     if (query.has('uploads') || query.has('uploadId')) return this.#answerAboutUpload(key, query, request);

@@ -10,7 +10,7 @@ import { findManifest } from '#src/backups/format/manifest.ts';
 import type { BackupTarget } from '#src/backups/places/target.ts';
 import { VolumeBackupService } from '#src/backups/volume-backups.ts';
 import { backupTimeFromName, formatBackupTimestamp } from '#src/backups/format/backup-names.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { assertGuarantee } from '#src/search/modelled.ts';
 import { SIM_BACKUP_KEY, type SimBackupCluster, type SimBackupObjects, simImageOf } from './cluster.ts';
@@ -190,7 +190,7 @@ export class SimBackupChecks {
     try {
       return await read();
     } catch (error) {
-      if (!isFault(error, 'BACKUP_BROKEN') && !isFault(error, 'BACKUP_ABSENT')) throw error;
+      if (!isKontikiError(error, 'BACKUP_BROKEN') && !isKontikiError(error, 'BACKUP_ABSENT')) throw error;
       assertGuarantee(this.#place.tampered.length > 0, BACKUP_RULES.needed, `${what}: ${errorMessageOf(error)}`);
       return undefined;
     }

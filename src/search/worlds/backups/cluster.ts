@@ -15,7 +15,7 @@ import type { BackupSettings } from '#src/backups/settings.ts';
 import { createVolumeBackupService, type VolumeBackupService } from '#src/backups/volume-backups.ts';
 import type { VolumeBackupLimits } from '#src/backups/write/volume-packer.ts';
 import { serveBackupWriteRequests } from '#src/backups/write/writer.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -227,7 +227,7 @@ export class SimBackupCluster {
 
   readonly #withArchive: ConstructorParameters<typeof ImageBackups>[0]['withArchive'] = async ({ wanted }, take) => {
     const { archive, isAway, isLoaded } = this.images.get(wanted.digest)!;
-    if (isAway || !isLoaded) throw new Fault('KUBELET_NO_IMAGE', 'the node has no such image', 'never');
+    if (isAway || !isLoaded) throw new KontikiError('KUBELET_NO_IMAGE', 'the node has no such image', 'never');
     return await take(
       (async function* () {
         yield archive;
@@ -265,7 +265,7 @@ export class SimBackupCluster {
     { to, method, payload, timeoutMs }: { to: string; method: string; payload: unknown; timeoutMs: number },
   ): Promise<unknown> {
     const server = this.servers.get(to);
-    if (server === undefined) return Promise.reject(new Fault('WIRE_UNREACHABLE', `no link to ${to}`, 'later'));
+    if (server === undefined) return Promise.reject(new KontikiError('WIRE_UNREACHABLE', `no link to ${to}`, 'later'));
     return new Promise((resolve, reject) => {
       const answer = (settle: () => void): void => {
         timer.cancel();
@@ -273,9 +273,13 @@ export class SimBackupCluster {
         from.clock.after(CALL_MS, settle);
       };
       const fail = (error: unknown): void =>
-        answer(() => reject(isFault(error) ? error : new Fault('WIRE_HANDLER', errorMessageOf(error), 'later')));
-      const lose = (): void => fail(new Fault('WIRE_LOST', `the link to ${to} has ended`, 'later'));
-      const timer = from.clock.after(timeoutMs, () => fail(new Fault('WIRE_TIMEOUT', `${to} is silent`, 'later')));
+        answer(() =>
+          reject(isKontikiError(error) ? error : new KontikiError('WIRE_HANDLER', errorMessageOf(error), 'later')),
+        );
+      const lose = (): void => fail(new KontikiError('WIRE_LOST', `the link to ${to} has ended`, 'later'));
+      const timer = from.clock.after(timeoutMs, () =>
+        fail(new KontikiError('WIRE_TIMEOUT', `${to} is silent`, 'later')),
+      );
       server.answering.add(lose);
       server.handlers.get(method)!(from.name, payload).then((result) => answer(() => resolve(result)), fail);
     });

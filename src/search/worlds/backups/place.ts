@@ -2,7 +2,7 @@
  * A simulated place of backups: its files, and what can go wrong with them. The real directory target reaches it through
  * `diskOf`, and the real S3 client through bucket.ts.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
@@ -122,15 +122,15 @@ export class SimBackupPlace {
     const call = async (transferred?: string): Promise<void> => {
       if (clock === undefined) return;
       await this.call(clock, transferred);
-      if (this.isAway) throw new Fault('DISK_IO', `${this.name}: input/output error`, 'later');
+      if (this.isAway) throw new KontikiError('DISK_IO', `${this.name}: input/output error`, 'later');
     };
     const bytesOf = (path: string): Uint8Array => {
       const bytes = this.files.get(path);
-      if (bytes === undefined) throw new Fault('DISK_NOT_FOUND', `${path} does not exist`, 'never');
+      if (bytes === undefined) throw new KontikiError('DISK_NOT_FOUND', `${path} does not exist`, 'never');
       return bytes;
     };
     const mustWrite = (): void => {
-      if (this.isReadOnly) throw new Fault('DISK_PERMISSION', `${this.name} is read-only`, 'never');
+      if (this.isReadOnly) throw new KontikiError('DISK_PERMISSION', `${this.name} is read-only`, 'never');
     };
     const nothing = (): Promise<void> => Promise.resolve();
     const fileOf = (path: string): DiskFile => ({
@@ -144,7 +144,7 @@ export class SimBackupPlace {
       write: async (offset, chunks) => {
         await call(path);
         const added = Buffer.concat(chunks);
-        if (!this.hasRoomFor(added.length)) throw new Fault('DISK_FULL', `${this.name} is full`, 'later');
+        if (!this.hasRoomFor(added.length)) throw new KontikiError('DISK_FULL', `${this.name} is full`, 'later');
         // A file that was deleted while it is open takes the write, and stays deleted.
         if (this.files.has(path)) this.set(path, Buffer.concat([bytesOf(path).subarray(0, offset), added]));
       },
@@ -163,7 +163,7 @@ export class SimBackupPlace {
       exists: async (path) => (await call(), this.files.has(path)),
       list: async (folder) => {
         await call();
-        if (this.files.has(folder)) throw new Fault('DISK_NOT_FOUND', `${folder} is not a directory`, 'never');
+        if (this.files.has(folder)) throw new KontikiError('DISK_NOT_FOUND', `${folder} is not a directory`, 'never');
         const prefix = folder === '' ? '' : `${folder}/`;
         return this.below(prefix).map((path) => path.slice(prefix.length).replace('/', ''));
       },

@@ -5,7 +5,7 @@
  */
 import type { CompressionCodec } from '#src/backups/format/sealed-files.ts';
 import type { BackedUpVolumeContent } from '#src/backups/volume-backups.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
@@ -171,7 +171,7 @@ export class SimBackedUpVolumes {
       this.#commit();
       const volume = this.all.get(id);
       if (volume !== undefined && (volume.claim !== undefined || volume.snapshots.size > 0)) return volume;
-      throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
+      throw new KontikiError('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
     };
     const read = this.#read.bind(this);
     const cut = (volume: SimBackedUpVolume, name: string): VolumeSnapshotRecord => {
@@ -223,7 +223,7 @@ export class SimBackedUpVolumes {
       snapshotOf(reachable(volume), name);
       const isLost = lost.has(page);
       if ((isLost && reportsLost !== true) || (this.#isEarlierRelease && older?.lost.has(page) === true))
-        throw new Fault('VOLUME_DAMAGED', `page ${page} of the snapshot ${name} is damaged`, 'later');
+        throw new KontikiError('VOLUME_DAMAGED', `page ${page} of the snapshot ${name} is damaged`, 'later');
       new DataView(bytes.buffer).setUint32(0, isLost ? 0 : pages[page]!, true);
       yield { offset: page * PAGE_BYTES, bytes, ...(isLost && { isLost }) };
     }
@@ -238,11 +238,13 @@ function readablePair(
 ): [SimVolumeSnapshot, SimVolumeSnapshot | undefined] {
   const older = since === undefined ? undefined : snapshotOf(volume, since);
   const snapshot = snapshotOf(volume, name);
-  if (snapshot.record.isReleased === true) throw new Fault('VOLUME_CUT', `the snapshot ${name} was released`, 'never');
+  if (snapshot.record.isReleased === true)
+    throw new KontikiError('VOLUME_CUT', `the snapshot ${name} was released`, 'never');
   if (older !== undefined && older.mark > snapshot.mark)
-    throw new Fault('VOLUME_CUT', `${volume.id} has no snapshot ${since} that is older than ${name}`, 'never');
-  if (volume.isUnreadable) throw new Fault('VOLUME_LINK', `the link to ${volume.id} has ended`, 'later');
-  if (older?.isForgotten === true) throw new Fault('VOLUME_CUT_BASE', `no copy has both ${name} and ${since}`, 'never');
+    throw new KontikiError('VOLUME_CUT', `${volume.id} has no snapshot ${since} that is older than ${name}`, 'never');
+  if (volume.isUnreadable) throw new KontikiError('VOLUME_LINK', `the link to ${volume.id} has ended`, 'later');
+  if (older?.isForgotten === true)
+    throw new KontikiError('VOLUME_CUT_BASE', `no copy has both ${name} and ${since}`, 'never');
   return [snapshot, older];
 }
 
@@ -261,14 +263,15 @@ function digestsOf(volume: SimBackedUpVolume, { name, since, first, count }: Reg
 }
 
 function reachable(volume: SimBackedUpVolume): SimBackedUpVolume {
-  if (volume.isAway) throw new Fault('VOLUME_CUT', `no copy of ${volume.id} answers`, 'later');
+  if (volume.isAway) throw new KontikiError('VOLUME_CUT', `no copy of ${volume.id} answers`, 'later');
   return volume;
 }
 
 function snapshotOf({ id, snapshots }: SimBackedUpVolume, name: string): SimVolumeSnapshot {
   const snapshot = snapshots.get(name);
-  if (snapshot === undefined) throw new Fault('VOLUME_CUT', `the volume ${id} has no snapshot ${name}`, 'never');
-  if (snapshot.record.nodes?.length === 0) throw new Fault('VOLUME_CUT_LOST', `the snapshot ${name} is lost`, 'never');
+  if (snapshot === undefined) throw new KontikiError('VOLUME_CUT', `the volume ${id} has no snapshot ${name}`, 'never');
+  if (snapshot.record.nodes?.length === 0)
+    throw new KontikiError('VOLUME_CUT_LOST', `the snapshot ${name} is lost`, 'never');
   return snapshot;
 }
 

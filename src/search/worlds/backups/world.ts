@@ -8,7 +8,7 @@ import { createDirectoryBackupTarget } from '#src/backups/places/directory-targe
 import { withBackupHold } from '#src/backups/format/holds.ts';
 import { BACKUP_NOW_RPC, type BackupSettings } from '#src/backups/settings.ts';
 import { formatBackupTimestamp } from '#src/backups/format/backup-names.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { createSimWorld } from '#src/sim/clock.ts';
 import { createSimCrypto } from '#src/sim/crypto.ts';
 import { type SimHost, SynchronousSimRunner } from '#src/sim/engine.ts';
@@ -399,7 +399,7 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
     const target = createDirectoryBackupTarget(place.diskOf(), place.name);
     const asks = await findLatestBackups(target, { keys: [SIM_BACKUP_KEY.clusterKey], nowMs: Infinity }).then(
       () => false,
-      (error: unknown) => isFault(error, 'RESTORE_UNCLEAR'),
+      (error: unknown) => isKontikiError(error, 'RESTORE_UNCLEAR'),
     );
     assertGuarantee(asks, BACKUP_RULES.exact, 'two clusters have written to the place, and a restore does not ask');
     return id;

@@ -1,5 +1,5 @@
 /** One member of the `core` world: the real Raft core, its disk, and the work that a replica does between the two. */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { TornWriteDoubt } from '#src/consensus/raft/doubt.ts';
 import type { Raft, RaftOptions } from '#src/consensus/raft/raft.ts';
 import type {
@@ -175,7 +175,7 @@ export class RaftSimMember {
       if (message !== undefined) broken = { rule: 'Rules of Raft', message };
       broken ??= this.#strangeAnswer(input);
     } catch (error) {
-      if (isFault(error, 'RAFT_RULE')) broken = { rule: 'Broken rule', message: errorMessageOf(error) };
+      if (isKontikiError(error, 'RAFT_RULE')) broken = { rule: 'Broken rule', message: errorMessageOf(error) };
       else broken = { rule: 'Assertion', message: `${before.id} ends: ${errorMessageOf(error)}` };
     }
     return { view: this.view, sent: this.#sent, confirmed: this.#confirmed, broken };
@@ -258,7 +258,7 @@ export class RaftSimMember {
       this.#raft.proposeConfiguration(change);
     } catch (error) {
       // An invalid configuration change is rejected and has no effect.
-      if (!isFault(error, 'RAFT_BAD_CHANGE')) throw error;
+      if (!isKontikiError(error, 'RAFT_BAD_CHANGE')) throw error;
     }
   }
 

@@ -2,7 +2,7 @@
  * A log that commits immediately, and stores that apply its entries only when asked to. Consensus itself is tested in
  * other worlds.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { StoreCommand, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';

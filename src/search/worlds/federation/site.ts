@@ -6,7 +6,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { FEDERATION_FIELD_MANAGER } from '#src/api/well-known.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
@@ -52,7 +52,7 @@ interface Held {
   /** The transactions on the shared record; undefined for a write to the object or its copy in this cluster. */
   transactions?: Transaction[];
   go(): void;
-  fail(fault: Fault): void;
+  fail(fault: KontikiError): void;
 }
 
 export class FederationSimCluster {
@@ -132,7 +132,7 @@ export class FederationSimCluster {
     const { held } = this;
     this.held = undefined;
     if (held?.transactions !== undefined) this.strays.push(held.transactions);
-    held?.fail(new Fault('REPLICA_NO_LEADER', 'the outcome is unknown', 'later'));
+    held?.fail(new KontikiError('REPLICA_NO_LEADER', 'the outcome is unknown', 'later'));
   }
 
   /**
@@ -222,7 +222,7 @@ export class FederationSimCluster {
   }
 
   #requireLink(): void {
-    if (this.isCut) throw new Fault('REPLICA_NO_LEADER', `${this.name} is cut off`, 'later');
+    if (this.isCut) throw new KontikiError('REPLICA_NO_LEADER', `${this.name} is cut off`, 'later');
   }
 
   #federation(): Federation {
@@ -267,11 +267,12 @@ export class FederationSimCluster {
       ask: async (name, path, body) => {
         const other = sites.get(name)!;
         const answer = other.#answers.get(path);
-        if (answer === undefined || this.isCut || other.isCut) throw new Fault('WIRE_UNREACHABLE', name, 'later');
+        if (answer === undefined || this.isCut || other.isCut)
+          throw new KontikiError('WIRE_UNREACHABLE', name, 'later');
         return await answer(self, body);
       },
       onAsk: (path, answer) => void this.#answers.set(path, answer),
-      openStream: () => Promise.reject(new Fault('WIRE_REFUSED', 'this world has no streams', 'never')),
+      openStream: () => Promise.reject(new KontikiError('WIRE_REFUSED', 'this world has no streams', 'never')),
       onStream: () => undefined,
     };
   }

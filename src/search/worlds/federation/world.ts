@@ -8,7 +8,7 @@
 import { propagatedCopyEditsOf } from '#src/api/copy-changes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import { FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import { installFederationCrds } from '#src/federation/workloads/cluster-objects.ts';

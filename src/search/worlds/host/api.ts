@@ -5,7 +5,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Client, ObjectWatch, Write } from '#src/client/client.ts';
 import { fencedWriteError } from '#src/server/registry/refusals.ts';
 

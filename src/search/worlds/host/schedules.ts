@@ -6,7 +6,7 @@
  * gives that process the lowest priority from then on. The tree has every run with at most `delays` delays, with each delay
  * and each event at every possible moment.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import { extendSimStepChain, type SimStepChain, simStepChainToArray } from '#src/search/path.ts';
 import type { SimGraphExpansion, SimStateGraph } from '#src/search/world.ts';
 import { HOST_GUARANTEES } from './probe.ts';

@@ -3,7 +3,7 @@
  * declares, is corrupted at rest, and can lose power during any call, including recovery and repair.
  * Read next: model.ts, calls.ts (the workload), machine.ts, damage.ts.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { WAL_COVERAGE_MARKS } from '#src/consensus/wal/marks.ts';
@@ -15,7 +15,7 @@ import {
   walTemporaryFileSuffix,
   walSpaceReserveFile,
 } from '#src/consensus/wal/names.ts';
-import { UnrepairableWalFault } from '#src/consensus/wal/repair.ts';
+import { UnrepairableWalError } from '#src/consensus/wal/repair.ts';
 import { writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import type { RecoveredRaftState, Wal, WalOptions } from '#src/consensus/wal/wal.ts';
 import type { DiskFaults } from '#src/sim/disk.ts';
@@ -188,7 +188,7 @@ class LogUser implements ModelTestedComponent<Kind> {
     if (ending === undefined) return false;
     if ('value' in ending) return true;
     const { error } = ending;
-    if (!isFault(error)) throw error;
+    if (!isKontikiError(error)) throw error;
     assertGuarantee(this.#isFaulty, 'Liveness', `a call fails on a sound disk: ${error.message}`);
     if (error.code === 'WAL_FAILED') {
       const again = await this.#machine.finish(this.#wal!.append({ hardState: this.#state.hardState }));
@@ -273,13 +273,13 @@ class LogUser implements ModelTestedComponent<Kind> {
       const isWrong = prng.chance(0.3);
       const first = function* (): Generator<Uint8Array, void, void> {
         yield* sent;
-        if (!isWrong) throw new Fault('WIRE_LOST', 'the connection broke', 'later');
+        if (!isWrong) throw new KontikiError('WIRE_LOST', 'the connection broke', 'later');
         yield new Uint8Array(whole.length - joined(sent).length).map((_, at) => ~whole.at(-1 - at)!).reverse();
       };
       const error = errorOf(await machine.finish(wal.saveSnapshot(meta, first(), offer)));
       const wanted = isWrong ? 'WAL_SNAPSHOT_MISMATCH' : 'WIRE_LOST';
       assertGuarantee(
-        isFault(error, wanted),
+        isKontikiError(error, wanted),
         'Snapshots',
         `a failed transfer ends with ${errorMessageOf(error)}, not ${wanted}`,
       );
@@ -328,7 +328,7 @@ class LogUser implements ModelTestedComponent<Kind> {
   async #close(wal: Wal, prng: Prng): Promise<void> {
     if (await this.#call(wal.close(), prng)) {
       const error = errorOf(await this.#machine.finish(wal.append({ hardState: this.#state.hardState })));
-      assertGuarantee(isFault(error), 'Durability', 'a closed log takes a write');
+      assertGuarantee(isKontikiError(error), 'Durability', 'a closed log takes a write');
     }
     this.#machine.crash(prng.chance(0.5) ? 'power' : 'process');
   }
@@ -337,7 +337,7 @@ class LogUser implements ModelTestedComponent<Kind> {
   async #open(
     prng: Prng,
     options: Partial<WalOptions> = {},
-  ): Promise<{ wal: Wal; recovered: RecoveredRaftState } | Fault> {
+  ): Promise<{ wal: Wal; recovered: RecoveredRaftState } | KontikiError> {
     const machine = this.#machine;
     for (;;) {
       machine.boot();
@@ -349,7 +349,7 @@ class LogUser implements ModelTestedComponent<Kind> {
       if (ending !== undefined && 'value' in ending && !this.#isFaulty && machine.medium === undefined)
         return ending.value;
       const error = errorOf(ending);
-      if (error !== undefined && !isFault(error)) throw error;
+      if (error !== undefined && !isKontikiError(error)) throw error;
       machine.crash('process');
       if (error !== undefined && !this.#isFaulty) return error;
     }
@@ -357,7 +357,8 @@ class LogUser implements ModelTestedComponent<Kind> {
 
   async #start(prng: Prng): Promise<RecoveredRaftState> {
     const opened = await this.#open(prng);
-    if (isFault(opened)) assertGuarantee(false, 'Recovery', `a log without damage does not open: ${opened.message}`);
+    if (isKontikiError(opened))
+      assertGuarantee(false, 'Recovery', `a log without damage does not open: ${opened.message}`);
     const { recovered } = opened;
     this.#checkFound(recovered);
     const { repairTo = 0, doubt } = recovered;
@@ -394,7 +395,7 @@ class LogUser implements ModelTestedComponent<Kind> {
     const reader = await this.#machine.value(wal.openSnapshot());
     if (reader === undefined) return recovered.snapshot === undefined;
     const ending = await this.#machine.finish(Array.fromAsync(reader.read()));
-    if (isFault(errorOf(ending), 'WAL_CORRUPT')) return false;
+    if (isKontikiError(errorOf(ending), 'WAL_CORRUPT')) return false;
     const isRight =
       ending !== undefined &&
       'value' in ending &&
@@ -431,19 +432,19 @@ class LogUser implements ModelTestedComponent<Kind> {
     await machine.value(checkWalSalvage(machine, state, done));
     machine.crash('process');
     let opened = await this.#open(prng);
-    if (!isFault(opened)) this.#checkFound(opened.recovered);
-    if (isFault(opened) || !(await this.#adopt(opened))) {
+    if (!isKontikiError(opened)) this.#checkFound(opened.recovered);
+    if (isKontikiError(opened) || !(await this.#adopt(opened))) {
       assertGuarantee(
-        !isFault(opened) || opened.code === 'WAL_CORRUPT',
+        !isKontikiError(opened) || opened.code === 'WAL_CORRUPT',
         'Repair',
         `${what}: ${errorMessageOf(opened)}`,
       );
       machine.crash('process');
-      opened = await this.#open(prng, { repair: { distrustSnapshots: !isFault(opened) } });
+      opened = await this.#open(prng, { repair: { distrustSnapshots: !isKontikiError(opened) } });
     }
-    if (isFault(opened)) {
+    if (isKontikiError(opened)) {
       const isJustified =
-        opened instanceof UnrepairableWalFault && opened.obstacle !== 'only-voter' && !isSnapshotFileName(done!.name);
+        opened instanceof UnrepairableWalError && opened.obstacle !== 'only-voter' && !isSnapshotFileName(done!.name);
       assertGuarantee(isJustified, 'Repair', `${what} is not repaired: ${opened.message}`);
       machine.medium = sound;
       return;
@@ -490,7 +491,11 @@ class LogUser implements ModelTestedComponent<Kind> {
     );
     const reader = await machine.value(wal.openSnapshot());
     const error = errorOf(await machine.finish(Array.fromAsync(reader!.read())));
-    assertGuarantee(isFault(error, 'WAL_CORRUPT'), 'Snapshots', 'the file of another snapshot is read without a fault');
+    assertGuarantee(
+      isKontikiError(error, 'WAL_CORRUPT'),
+      'Snapshots',
+      'the file of another snapshot is read without a fault',
+    );
     this.#returnTo(sound, { state: this.#state, repairTo: this.#repairTo });
   }
 
@@ -517,7 +522,7 @@ class LogUser implements ModelTestedComponent<Kind> {
   async #openForeign(prng: Prng): Promise<void> {
     this.#machine.crash('process');
     const opened = await this.#open(prng, prng.chance(0.5) ? { nodeId: 'n2' } : { clusterId: 'other' });
-    assertGuarantee(isFault(opened, 'WAL_FOREIGN'), 'Recovery', "another node's log is not refused");
+    assertGuarantee(isKontikiError(opened, 'WAL_FOREIGN'), 'Recovery', "another node's log is not refused");
   }
 
   /** Checks that everything acknowledged survives a power cut, and that recovery leaves no temporary files. */

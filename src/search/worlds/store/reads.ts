@@ -1,7 +1,7 @@
 /** Compares the store's read results with the model. */
 import { FIRST_KEY_RANGE_READ, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { storeEntrySizeBytes } from '#src/base/store/command.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { Prng } from '#src/sim/random.ts';
@@ -20,7 +20,7 @@ export function thrownFaultCode(act: () => unknown): string | undefined {
     act();
     return undefined;
   } catch (error) {
-    if (!isFault(error)) throw error;
+    if (!isKontikiError(error)) throw error;
     return error.code;
   }
 }

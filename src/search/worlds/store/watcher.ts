@@ -2,7 +2,7 @@
  * A reader of one watch in the `store` world, which uses the model to determine what it must receive. It may be
  * arbitrarily slow.
  */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { StoreEvent } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
@@ -120,9 +120,9 @@ export class CheckedStoreWatcher {
     this.isEnded = true;
     const { revision, compactedRevision } = this.store;
     const unread = modelEventsInRange(this.#model, this.#options, this.#through, revision);
-    const isJustified = isFault(error, 'STORE_COMPACTED')
+    const isJustified = isKontikiError(error, 'STORE_COMPACTED')
       ? this.#isDoubted || this.#watch.progress() < compactedRevision
-      : isFault(error, 'STORE_WATCH_OVERFLOW') && modelEventBytes(unread) > this.#options.queueBytesMax;
+      : isKontikiError(error, 'STORE_WATCH_OVERFLOW') && modelEventBytes(unread) > this.#options.queueBytesMax;
     assertGuarantee(isJustified, RULE, `a watch fails without need: ${errorMessageOf(error)}`);
   }
 }

@@ -5,7 +5,7 @@
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { DASHBOARD_SERVER_IDENTITY } from '#src/health/server-identity.ts';
@@ -126,7 +126,7 @@ export class SimSiteServers {
         onRequest: (method, handle) => void server.handlers.set(method, handle),
         request: (to, method, payload) =>
           this.#servers.get(to)?.handlers.get(method)?.(name, payload) ??
-          Promise.reject(new Fault('WIRE_UNREACHABLE', `${to} is down`, 'later')),
+          Promise.reject(new KontikiError('WIRE_UNREACHABLE', `${to} is down`, 'later')),
       },
       servers: () => SIM_SITE_SERVERS,
       ingress: {

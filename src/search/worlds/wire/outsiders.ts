@@ -2,7 +2,7 @@
  * Checks processes that have a valid certificate but are not servers of this cluster. Each may use only what is open to
  * its kind.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { AGENT_CERTIFICATE_ORGANIZATION } from '#src/consensus/wire/agent-links.ts';
 import { CLIENT_CERTIFICATE_ORGANIZATION, connectWireClient } from '#src/consensus/wire/client-links.ts';
 import type { WireOptions } from '#src/consensus/wire/wire.ts';
@@ -31,7 +31,7 @@ async function answersTo(nodes: SimWireNodes, calls: Promise<unknown>[]): Promis
   for (const [at, call] of calls.entries())
     call.then(
       (value) => (answers[at] = typeof value === 'string' ? value : 'opened'),
-      (error: unknown) => (answers[at] = isFault(error) ? error.code : String(error)),
+      (error: unknown) => (answers[at] = isKontikiError(error) ? error.code : String(error)),
     );
   await nodes.rest(2 * timeoutMs);
   return answers;

@@ -1,5 +1,5 @@
 /** The byte streams of the world `wire`: both sides write and read at their own pace, and may refuse or cancel. */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import { STREAM_WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
@@ -58,12 +58,12 @@ export class WireStreamWorkload {
     process.wire.onStream(WIRE_SIM_STREAM_METHOD, async (_from, header, stream) => {
       const plan = this.#plans[header as number]!;
       const { behaviour, up, down } = plan;
-      if (behaviour === 'refuses') throw new Fault('SIM_REFUSED', 'refused', 'later');
+      if (behaviour === 'refuses') throw new KontikiError('SIM_REFUSED', 'refused', 'later');
       if (behaviour === 'is slow to begin') await pause(process.clock, LONG_PAUSE_MS);
       if (behaviour === 'cancels' || behaviour === 'fails after its first byte') {
         await stream.write(PATTERN.subarray(0, 1)).catch(() => undefined); // A failed write is checked on the caller's side.
         if (behaviour === 'cancels') return stream.cancel('enough');
-        throw new Fault('SIM_REFUSED', 'failed', 'later');
+        throw new KontikiError('SIM_REFUSED', 'failed', 'later');
       }
       await this.#judge(process, plan, () => this.#talk(process, stream, { out: down, into: up }));
     });
@@ -102,7 +102,7 @@ export class WireStreamWorkload {
     const exchange = this.#exchanges.begin(`a stream that ${behaviour}`, process);
     const ending = await side().then(
       () => 'done',
-      (error: unknown) => (isFault(error) ? error.code : errorMessageOf(error)),
+      (error: unknown) => (isKontikiError(error) ? error.code : errorMessageOf(error)),
     );
     this.#exchanges.delete(exchange);
     const isExcused = (exchange.isDisturbed || isDisturbed()) && ['WIRE_LOST', 'WIRE_UNREACHABLE'].includes(ending);

@@ -1,5 +1,5 @@
 /** The messages and requests of the `wire` world, and checks of the guarantees that the Peers port gives for them. */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import { WIRE_FRAME_MESSAGES_MAX } from '#src/consensus/wire/frames.ts';
 import type { Prng } from '#src/sim/random.ts';
@@ -39,7 +39,12 @@ const BEHAVIOURS = ['answers', 'answers', 'is slow', 'refuses', 'refuses at once
 const RETRIES = ['never', 'later', 'elsewhere'] as const;
 
 type Letter = { number: number; from: string; bytes: Uint8Array };
-type Question = { number: number; behaviour: (typeof BEHAVIOURS)[number]; retry: Fault['retry']; bytes: Uint8Array };
+type Question = {
+  number: number;
+  behaviour: (typeof BEHAVIOURS)[number];
+  retry: KontikiError['retry'];
+  bytes: Uint8Array;
+};
 
 const bytesOf = (number: number, length: number): Uint8Array => new Uint8Array(length).fill(number);
 const isIntact = ({ number, bytes }: Letter | Question): boolean => bytes.length === 0 || bytes.at(-1) === number % 256;
@@ -78,8 +83,8 @@ export class WireTrafficWorkload {
       nodes.expect(!this.#unsent.has(number), `request ${number} failed as never sent, and is executed`);
       this.#executed.add(number);
       const answer = `${number} of ${from}`;
-      if (behaviour === 'refuses at once') throw new Fault('SIM_REFUSED', answer, retry);
-      if (behaviour === 'refuses') return Promise.reject(new Fault('SIM_REFUSED', answer, retry));
+      if (behaviour === 'refuses at once') throw new KontikiError('SIM_REFUSED', answer, retry);
+      if (behaviour === 'refuses') return Promise.reject(new KontikiError('SIM_REFUSED', answer, retry));
       if (behaviour === 'has a bug') return Promise.reject(new TypeError(answer));
       if (behaviour === 'is silent') return new Promise(() => undefined);
       return pause(clock, behaviour === 'is slow' ? 300 : 0).then(() => answer);
@@ -142,8 +147,8 @@ export class WireTrafficWorkload {
       this.#unsent.add(number);
     };
     wire.request(to, method, question, { timeoutMs }).then(end, (error: unknown) => {
-      if (isFault(error, 'SIM_REFUSED')) end(`${error.code} ${error.retry} ${error.message}`);
-      else end(isFault(error) ? error.code : errorMessageOf(error));
+      if (isKontikiError(error, 'SIM_REFUSED')) end(`${error.code} ${error.retry} ${error.message}`);
+      else end(isKontikiError(error) ? error.code : errorMessageOf(error));
     });
   }
 }

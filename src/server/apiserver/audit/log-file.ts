@@ -2,7 +2,7 @@
  * Writes the audit log: lines are collected in bounded memory and appended to a file, which is rotated by size. When the disk
  * is slow or full, lines are dropped and counted, and requests are still served.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';

@@ -2,7 +2,7 @@
  * audit.k8s.io/v1 Policy: which requests are recorded, and in how much detail. The first matching rule decides; a request
  * without one is not recorded. Source: k8s.io/apiserver/pkg/audit/policy, 1.36. Pure.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import {
   booleanValidator,
   defaultValidator,
@@ -155,13 +155,13 @@ const POLICY_FIELDS = objectValidator({
   omitManagedFields: defaultValidator(booleanValidator, false),
 });
 
-/** Validates a parsed audit Policy. @throws Fault AUDIT_POLICY, which names the invalid field. */
+/** Validates a parsed audit Policy. @throws KontikiError AUDIT_POLICY, which names the invalid field. */
 export function parseAuditPolicy(input: unknown): AuditPolicy {
   try {
     const { rules, omitStages, omitManagedFields } = POLICY_FIELDS(input, '');
     return { rules, omitStages, omitManagedFields };
   } catch (error) {
     if (!(error instanceof InvalidFieldError)) throw error;
-    throw new Fault('AUDIT_POLICY', `audit policy: ${error.message}`, 'never');
+    throw new KontikiError('AUDIT_POLICY', `audit policy: ${error.message}`, 'never');
   }
 }

@@ -10,7 +10,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import {
   SUGGESTED_FLOW_CONFIGURATION,
   type FlowControlConfiguration,

@@ -1,5 +1,5 @@
 /** Turns the error of a failed request into its response. */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { WebhookCallError } from '#src/server/registry/admission/webhook-failures.ts';
 import type { ApiExchange } from '../exchange.ts';
 import type { RouteReply } from '../route.ts';
@@ -19,7 +19,7 @@ export function errorReply({ options }: GateContext, handler: GateHandler, error
 /** Responds with an error. Returns true if the error is a bug in our code. */
 export function failApiRequest({ options, loggedAtMs }: GateContext, exchange: ApiExchange, error: unknown): boolean {
   const refusal = toApiError(error, options.outage);
-  const isInternalError = !isFault(error);
+  const isInternalError = !isKontikiError(error);
   const nowMs = options.clock.monotonicMs();
   const isLogDue = (): boolean => nowMs - (loggedAtMs.get(refusal.message) ?? -Infinity) >= LOG_AGAIN_MS;
   // These errors are already reported as cluster problems.

@@ -1,6 +1,6 @@
 /** Which limiters apply to a request to the Kubernetes API, and what it holds of each. api-requests.ts has their order. */
 import { ApiError } from '#src/api/api-error.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isAggregatedRoute } from '../aggregated.ts';
@@ -44,7 +44,7 @@ export class RequestPermit {
   enter(): void {
     const { inFlight } = this.#gate;
     if (this.#info.longRunning && inFlight.isFull) throw tooManyRequestsError();
-    if (inFlight.isDraining) throw new Fault('API_ENDS', 'this server ends; another one answers', 'elsewhere');
+    if (inFlight.isDraining) throw new KontikiError('API_ENDS', 'this server ends; another one answers', 'elsewhere');
     if (!this.#info.longRunning) this.#deadline = armDeadline(this.#gate, this.#exchange);
     inFlight.add(this.#info);
     this.#hasEntered = true;

@@ -1,6 +1,6 @@
 /** The gate's pipeline for a node's own routes. */
 import { ApiError } from '#src/api/api-error.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import { noteAuthorized } from '#src/server/registry/auth/authorization-queries.ts';
 import type { RequestAuditRecord } from '../audit/audit.ts';

@@ -5,7 +5,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { NODES } from '#src/api/resources.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http, HttpServeOptions, HttpServer } from '#src/base/ports/http.ts';
@@ -93,12 +93,12 @@ async function serveNear({ host, port }: Place, serveAt: (place: Place) => Promi
   // Another node on this machine, or a kubelet of another cluster, may be using the port; then any free port is used.
   const serve = (at: string): Promise<HttpServer> =>
     serveAt({ host: at, port }).catch((error: unknown) => {
-      if (isFault(error, 'HTTP_ADDRESS_IN_USE')) return serveAt({ host: at, port: 0 });
+      if (isKontikiError(error, 'HTTP_ADDRESS_IN_USE')) return serveAt({ host: at, port: 0 });
       throw error;
     });
   return await serve(host).catch((error: unknown) => {
     // The node's address may be a NAT address that the machine itself does not have.
-    if (isFault(error, 'HTTP_ADDRESS_UNAVAILABLE')) return serve(ALL_ADDRESSES);
+    if (isKontikiError(error, 'HTTP_ADDRESS_UNAVAILABLE')) return serve(ALL_ADDRESSES);
     throw error;
   });
 }

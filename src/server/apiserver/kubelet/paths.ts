@@ -6,7 +6,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Peers } from '#src/base/ports/peers.ts';

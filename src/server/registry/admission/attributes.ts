@@ -2,7 +2,7 @@
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { ManagedFieldsEntry } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { TransactionCondition, StoreOperation, StoreKey, StoredValue } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';

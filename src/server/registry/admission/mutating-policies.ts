@@ -14,7 +14,7 @@ import type {
 } from '#src/api/objects/admission.ts';
 import { JsonPatchTestFailed } from '#src/api/patch/json-patch.ts';
 import { CelMap, celFromJson, celToJson, type CelValue } from '#src/api/cel/cel.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { applyPatch, subresourceBodyType } from '../writes/apply-patch.ts';
 import type { NamedObject } from '../reads/raw.ts';
 import { forbiddenError } from '../refusals.ts';

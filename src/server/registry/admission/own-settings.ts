@@ -6,7 +6,7 @@ import { deepEqual } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import {
   sectionAsConfigMapData,
   CLUSTER_SETTINGS_SECTIONS,

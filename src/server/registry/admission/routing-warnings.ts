@@ -2,7 +2,7 @@
  * RoutingWarnings: tells a user who writes an Ingress, an IngressClass or a route what the built-in proxy will close or
  * ignore. It rejects nothing.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { type AdmissionPlugin, isExternalWrite } from './attributes.ts';
 
 const ROUTING_RESOURCES: Readonly<Record<string, readonly string[]>> = {

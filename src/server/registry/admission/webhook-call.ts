@@ -3,7 +3,7 @@ import type { StatusDetails } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { WebhookClientConfig } from '#src/api/objects/admission.ts';
 import type { WebhookReviewVersion } from '#src/api/review-versions.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { userInfoOf } from '#src/client/client.ts';
 import type { NamedObject } from '../reads/raw.ts';
 import { postToWebhook } from '../extensions/webhook-client.ts';

@@ -13,7 +13,7 @@ import type {
 } from '#src/api/objects/admission.ts';
 import { chooseWebhookReviewVersion } from '#src/api/review-versions.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { applyPatch, type PatchedType, subresourceBodyType } from '../writes/apply-patch.ts';
 import { planWithWebhookConversions } from '../extensions/conversion.ts';
 import { ObjectVersionRejection } from '../core.ts';

@@ -2,7 +2,7 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import { assert, errorMessageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/errors.ts';
 import type { AuthorizationWebhook } from './authorization-queries.ts';
 import { ReviewResponseCache, sendWebhookReview } from './review-server.ts';
 import { createOidcIssuerKeys } from '../tokens/issuer-keys.ts';

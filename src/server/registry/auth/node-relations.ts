@@ -9,7 +9,7 @@ import { PERSISTENT_VOLUMES, PODS, VOLUME_ATTACHMENTS, VOLUME_CLAIMS, type Resou
 import { localPathOf } from '#src/api/local-path.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
 import { keyAfter, objectKeyRange, objectStoreKey } from '../keys.ts';

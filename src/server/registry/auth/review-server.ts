@@ -2,7 +2,7 @@
  * A client for an external review webhook, configured by a kubeconfig, that answers access reviews or token reviews.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { utf8 } from '../bytes.ts';
 import type { ReviewWebhookServer } from '../config.ts';

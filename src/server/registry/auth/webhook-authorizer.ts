@@ -6,7 +6,7 @@
  *
  * Source: Kubernetes 1.36 apiserver/plugin/pkg/authorizer/webhook.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';

@@ -11,7 +11,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { EncryptedValueSummary, StoredValue, StoreEvent, StoreKey } from '#src/base/store/command.ts';
 import { scanObjectSummary } from '../reads/skim-fields.ts';
 import { encryptedKeyPrefixes, type Keyring } from './keyring.ts';
@@ -127,7 +127,7 @@ export class ValueDecrypter {
     }
   }
 
-  /** Decrypts a value, using the cache. Faults: SEAL_BROKEN. */
+  /** Decrypts a value, using the cache. @throws SEAL_BROKEN. */
   #decrypted(by: DataEncryptionKey, key: StoreKey, value: StoredValue): StoredValue {
     const known = this.#opened.get(value);
     if (known !== undefined) return known;

@@ -6,7 +6,7 @@
  *
  * The object's store key is part of the authenticated data, so that nobody can swap the values of two objects.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 
@@ -55,7 +55,7 @@ export function encryptRevisionSplitValue(
   return { head: named, tail: crypto.sealNow(by.secret, plain, valueContextOf(by.id, key)) };
 }
 
-/** Decrypts a value. `bytes` lacks the digits of the revision, which belong at `revisionAt`. Faults: SEAL_BROKEN. */
+/** Decrypts a value. `bytes` lacks the digits of the revision, which belong at `revisionAt`. @throws SEAL_BROKEN. */
 export function decryptWithoutRevision(
   crypto: Pick<Crypto, 'openNow'>,
   by: DataEncryptionKey,
@@ -67,7 +67,7 @@ export function decryptWithoutRevision(
   return { bytes: plain.subarray(LENGTH_BYTES), revisionAt: new DataView(plain.buffer, plain.byteOffset).getUint32(0) };
 }
 
-/** Returns the value as it would be stored in plaintext. Faults: SEAL_BROKEN. */
+/** Returns the value as it would be stored in plaintext. @throws SEAL_BROKEN. */
 export function decryptStoredValue(
   crypto: Pick<Crypto, 'openNow'>,
   by: DataEncryptionKey,

@@ -20,7 +20,7 @@ import {
   type Transaction,
   type TransactionCondition,
 } from '#src/base/store/command.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import {
   ACTIVE_DATA_KEY_PREFIX,

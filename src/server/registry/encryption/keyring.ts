@@ -11,7 +11,7 @@
  * store.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { toHex } from '#src/base/sha256.ts';
@@ -135,7 +135,7 @@ export class Keyring {
     return this.#settings.settings;
   }
 
-  /** Returns the key for new values. Faults: SEAL_BROKEN if this node has the cluster key of another cluster. */
+  /** Returns the key for new values. @throws SEAL_BROKEN if this node has the cluster key of another cluster. */
   sealing(view: StoreView): DataEncryptionKey | undefined {
     const [first] = view.range({
       from: ACTIVE_DATA_KEY_PREFIX,
@@ -146,7 +146,7 @@ export class Keyring {
     return first && this.find(view, first.key.slice(ACTIVE_DATA_KEY_PREFIX.length));
   }
 
-  /** Returns the data key with the given id. Faults: SEAL_BROKEN. */
+  /** Returns the data key with the given id. @throws SEAL_BROKEN. */
   find(view: StoreView, id: string): DataEncryptionKey | undefined {
     const known = this.#known.get(id);
     if (known !== undefined) return known;

@@ -3,7 +3,7 @@
  * store as a record, and the leader carries it out.
  */
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import {
@@ -64,7 +64,7 @@ export type EncryptionCommand =
 
 export interface EncryptionAdmin {
   report(): Promise<EncryptionReport>;
-  /** Submits a command, and resolves when it is in the store. Faults: SEALING_REFUSED, and those of a write. */
+  /** Submits a command, and resolves when it is in the store. @throws SEALING_REFUSED, and those of a write. */
   give(order: EncryptionCommand): Promise<string>;
 }
 
@@ -75,7 +75,7 @@ export function createEncryptionAdmin(of: EncryptionReconcilerOptions & { reader
   async function write(transaction: Transaction): Promise<void> {
     const [result] = await proposer.propose([transaction], { deadlineMs: DEADLINE_MS });
     if (result?.ok !== true)
-      throw new Fault('SEALING_BUSY', 'something else changed it at the same time; try again', 'later');
+      throw new KontikiError('SEALING_BUSY', 'something else changed it at the same time; try again', 'later');
   }
 
   return {
@@ -118,7 +118,7 @@ export function createEncryptionAdmin(of: EncryptionReconcilerOptions & { reader
   }
 }
 
-const refused = (message: string): Fault => new Fault('SEALING_REFUSED', message, 'never');
+const refused = (message: string): KontikiError => new KontikiError('SEALING_REFUSED', message, 'never');
 
 function changeFor(
   order: Exclude<EncryptionCommand, { action: 'remove' }>,

@@ -6,7 +6,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { HttpFetchOptions, HttpHeaders, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
 import { findCondition } from '#src/api/object.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { remoteApiService, remoteApiServices, type StoredApiService } from './api-services.ts';
 import type { Identity } from '#src/client/client.ts';

@@ -7,7 +7,7 @@ import { buildConversionReview, CrdConversionNeeded, readConversionReview } from
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { chooseWebhookReviewVersion } from '#src/api/review-versions.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ListOptions, WatchOptions } from '#src/client/client.ts';
 import { splitAroundRevision } from '../bytes.ts';
 import type { RegistryCore, WebhookContext } from '../core.ts';

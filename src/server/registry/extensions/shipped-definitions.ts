@@ -29,7 +29,7 @@ const numberIn = ({ metadata }: CustomResourceDefinition, annotation: string): n
 const isUntouched = (stored: CustomResourceDefinition): boolean =>
   isBuiltInCrd(stored) && stored.metadata.generation === numberIn(stored, GENERATION_ANNOTATION);
 
-/** Brings the stored definitions up to the shipped ones. It creates none. Faults: the ApiError of a rejected update. */
+/** Brings the stored definitions up to the shipped ones. It creates none. @throws the ApiError of a rejected update. */
 export async function upgradeShippedDefinitions(
   client: Client,
   shipped: readonly CustomResourceDefinition[],

@@ -2,9 +2,9 @@
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { requestFailureReason } from '#src/base/http-faults.ts';
+import { requestFailureReason } from '#src/base/http-errors.ts';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { decodeStoredObject, utf8 } from '../bytes.ts';
 import type { WebhookContext } from '../core.ts';
@@ -28,7 +28,7 @@ export interface WebhookCallOptions {
   query?: string;
 }
 
-/** POSTs JSON and reads JSON. @throws Fault WEBHOOK_FAILED with the webhook and the reason. */
+/** POSTs JSON and reads JSON. @throws KontikiError WEBHOOK_FAILED with the webhook and the reason. */
 export async function callWebhook(
   core: WebhookContext,
   target: WebhookTarget,
@@ -43,7 +43,7 @@ export async function callWebhook(
   }
 }
 
-/** POSTs JSON and returns the raw response. @throws Fault WEBHOOK_FAILED with the webhook and the reason. */
+/** POSTs JSON and returns the raw response. @throws KontikiError WEBHOOK_FAILED with the webhook and the reason. */
 export async function postToWebhook(
   core: WebhookContext,
   target: WebhookTarget,
@@ -98,12 +98,12 @@ export function normalizeUrlPath(url: string): string {
 
 /** Describes a failed webhook call. A timeout uses Go's wording, because clients match on it. */
 export function describeWebhookFailure(error: unknown): string {
-  if (isFault(error, 'HTTP_TIMEOUT')) return 'context deadline exceeded';
+  if (isKontikiError(error, 'HTTP_TIMEOUT')) return 'context deadline exceeded';
   return requestFailureReason(error);
 }
 
-function failed(url: string, why: string, cause?: unknown): Fault {
-  return new Fault('WEBHOOK_FAILED', `Post "${url}": ${why}`, 'later', cause);
+function failed(url: string, why: string, cause?: unknown): KontikiError {
+  return new KontikiError('WEBHOOK_FAILED', `Post "${url}": ${why}`, 'later', cause);
 }
 
 function serviceUrl({ service }: WebhookTarget): string {

@@ -5,7 +5,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { ListOptions } from '#src/client/client.ts';
 import { awaitFreshStoreView, type RegistryCore } from '../core.ts';
 import { computedRawObject, type RawObject } from './raw.ts';
@@ -38,7 +38,7 @@ async function problemOf(core: RegistryCore): Promise<string | undefined> {
     await awaitFreshStoreView(core, { type: 'linearizable' });
     return undefined;
   } catch (error) {
-    if (isApiError(error) || isFault(error)) return errorMessageOf(error);
+    if (isApiError(error) || isKontikiError(error)) return errorMessageOf(error);
     throw error;
   }
 }

@@ -5,7 +5,7 @@
 import type { ApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { parseFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
 import type { KeyRange, ReadFreshness, StoreRangeResult, StoreView } from '#src/base/store/view.ts';
@@ -207,7 +207,7 @@ function rangeAt(
       ...(revision === undefined ? {} : { atRevision: revision }),
     });
   } catch (error) {
-    if (!isFault(error, 'STORE_COMPACTED')) throw error;
+    if (!isKontikiError(error, 'STORE_COMPACTED')) throw error;
     throw tooOld(page);
   }
 }
@@ -260,7 +260,7 @@ export async function readStoreRange(
         atRevision: revision,
       });
     } catch (error) {
-      if (!isFault(error, 'STORE_COMPACTED') || atRevision !== undefined) throw error;
+      if (!isKontikiError(error, 'STORE_COMPACTED') || atRevision !== undefined) throw error;
       return view.range({ from, to, limit, bytesMax });
     }
     for (const item of step.items) items.push(item);
@@ -291,7 +291,7 @@ async function rangeOf(core: RegistryCore, page: Page): Promise<StoreRangeResult
       atRevision: page.plan.atRevision,
     });
   } catch (error) {
-    throw isFault(error, 'STORE_COMPACTED') ? tooOld(page) : error;
+    throw isKontikiError(error, 'STORE_COMPACTED') ? tooOld(page) : error;
   }
 }
 

@@ -5,7 +5,7 @@
  */
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { storedValueByteLength, type StoreEvent } from '#src/base/store/command.ts';
 import type { StoreView, StoreWatch } from '#src/base/store/view.ts';
 import type { WatchOptions } from '#src/client/client.ts';
@@ -99,7 +99,7 @@ function watchStore(view: StoreView, range: { from: string; to: string }, afterR
   try {
     return view.watch({ ...range, afterRevision, queueBytesMax: WATCH_QUEUE_BYTES_MAX });
   } catch (error) {
-    if (isFault(error, 'STORE_COMPACTED')) throw revisionTooOldError(afterRevision, view.compactedRevision);
+    if (isKontikiError(error, 'STORE_COMPACTED')) throw revisionTooOldError(afterRevision, view.compactedRevision);
     throw error;
   }
 }
@@ -357,9 +357,9 @@ class PulledWatch implements RawWatch {
   #finish(ending: Ending): undefined {
     if (ending.type === 'over') return undefined;
     const { error } = ending;
-    if (isFault(error, 'STORE_COMPACTED'))
+    if (isKontikiError(error, 'STORE_COMPACTED'))
       throw revisionTooOldError(this.#watch.progress(), this.#core.reader.local().compactedRevision);
-    if (isFault(error, 'STORE_WATCH_OVERFLOW'))
+    if (isKontikiError(error, 'STORE_WATCH_OVERFLOW'))
       throw resourceExpiredError(
         'the watch was too slow: more events waited than its queue holds; list and watch again',
       );

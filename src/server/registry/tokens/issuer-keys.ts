@@ -2,7 +2,7 @@
  * Caches the public keys of an OpenID issuer. They are fetched when first needed, retained while the issuer is
  * unreachable, and fetched again when a token names an unknown key. OpenID Connect Discovery §4, RFC 7517 §5.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';

@@ -4,7 +4,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import type { StoreKey, Transaction, TransactionCondition, TransactionResult } from '#src/base/store/command.ts';
@@ -205,7 +205,7 @@ async function propose(core: RegistryCore, transactions: Transaction[]): Promise
   try {
     return await core.proposer.propose(transactions, { deadlineMs: REGISTRY_WRITE_DEADLINE_MS });
   } catch (error) {
-    if (!isFault(error, 'REPLICA_TOO_LARGE') || transactions.length === 1) throw error;
+    if (!isKontikiError(error, 'REPLICA_TOO_LARGE') || transactions.length === 1) throw error;
     const half = Math.ceil(transactions.length / 2);
     const first = await propose(core, transactions.slice(0, half));
     return [...first, ...(await propose(core, transactions.slice(half)))];
@@ -270,7 +270,7 @@ async function planOne(core: RegistryCore, planner: ApiWritePlanner, options: Wr
  * replica affect all writes and are rethrown.
  */
 function refusalOf(error: unknown): { committed: CommitWriteResult } {
-  if (error instanceof ApiError || (error instanceof Error && !isFault(error)))
+  if (error instanceof ApiError || (error instanceof Error && !isKontikiError(error)))
     return { committed: { ok: false, error } };
   throw error;
 }

@@ -2,7 +2,7 @@
  * Drills (scripted checks of a fault-free Raft group) for client calls: writes, reads at every consistency level, and
  * the limits on both.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/outgoing.ts';
 import * as limits from '#src/consensus/replica/settings.ts';
@@ -210,7 +210,9 @@ export async function drillOverload(operator: ConsensusDrillDriver): Promise<voi
     },
     SLEEP_MS_MAX + LATE_MS,
   );
-  const taken = ends.filter((end) => end.status === 'rejected' && isFault(end.reason, 'REPLICA_NO_LEADER')).length;
+  const taken = ends.filter(
+    (end) => end.status === 'rejected' && isKontikiError(end.reason, 'REPLICA_NO_LEADER'),
+  ).length;
   const isRight = taken <= wanted && taken >= wanted - (kind === 'writes' ? OWN_CALLS_MAX : 0);
   operator.expect(isRight, `${id} lets ${taken} calls wait, and its limit of ${kind} allows ${wanted}`);
   heal();

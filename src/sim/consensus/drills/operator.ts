@@ -1,5 +1,5 @@
 /** Makes individual calls to the members of a fault-free group, and reports every unexpected response. */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
@@ -93,7 +93,7 @@ export class ConsensusDrillDriver {
     const codeOf = (replica: Replica): Promise<string> =>
       call(replica).then(
         () => 'no fault',
-        (error: unknown) => (isFault(error) ? error.code : errorMessageOf(error)),
+        (error: unknown) => (isKontikiError(error) ? error.code : errorMessageOf(error)),
       );
     const found = await this.call(id, `a call that must fail with ${code}`, codeOf, withinMs);
     this.expect(found === code, `${id} answers with ${found}, not with ${code}`);

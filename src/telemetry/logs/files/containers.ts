@@ -3,7 +3,7 @@
  * Owns: one follower for each container run, until its log is deleted.
  * Read next: folder.ts (which logs exist), follower.ts (reading one file).
  */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { MachineFiles } from '#src/base/ports/machine-files.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -42,7 +42,7 @@ const SLICE_MS = 15;
 const POLL_MS_MAX = 5000;
 
 export interface ContainerLogReader {
-  /** Reads new lines, and returns whether there are more. Faults: errors of SQLite. */
+  /** Reads new lines, and returns whether there are more. @throws errors of SQLite. */
   readNewLines(): Promise<boolean>;
   /** Returns the containers whose output was rotated away before it was read, with the number of such gaps. */
   gaps(): readonly ContainerLogGap[];
@@ -72,7 +72,7 @@ export function createContainerLogReader(options: ContainerLogReaderOptions): Co
   const pods = createLoggedPodCache({ ...options, changed: (facts) => options.history.describe(facts) });
   const reader = new Reader(options, pods);
 
-  /** Reads all logs round-robin, so that one busy log does not starve the others. Faults: SQLite errors. */
+  /** Reads all logs round-robin, so that one busy log does not starve the others. @throws SQLite errors. */
   async function readAll(): Promise<boolean> {
     const beganMs = performance.now();
     const slices = createRealTimeSlicer(SLICE_MS);
@@ -123,7 +123,7 @@ class Reader {
     this.#pods = pods;
   }
 
-  /** Reads some lines. Faults: errors of SQLite. */
+  /** Reads some lines. @throws errors of SQLite. */
   read(followed: FollowedLog): State | Promise<State> {
     const isUnexplained = followed.noteUntilMs > this.#options.nowMs();
     if ((followed.follower === undefined || isUnexplained) && !this.#open(followed) && !followed.isOver) return 'read';
@@ -220,7 +220,7 @@ class Reader {
   #failed(followed: FollowedLog, error: unknown): undefined {
     const { run } = followed;
     // The container was removed between two polls, which is normal.
-    if (isFault(error, 'RUNTIME_NOT_FOUND')) return undefined;
+    if (isKontikiError(error, 'RUNTIME_NOT_FOUND')) return undefined;
     if (!followed.isAsked && (error as NodeJS.ErrnoException).code === 'EACCES') {
       this.#askEngine(followed);
       return undefined;

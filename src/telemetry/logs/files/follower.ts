@@ -29,7 +29,7 @@ export interface LogReadResult {
 export interface LogFollower {
   /**
    * Reads some new lines; the result is undefined when there are none. `file` is the log as it was last listed.
-   * Faults: those of reading files.
+   * @throws those of reading files.
    */
   read(file?: ListedContainerLog['file']): LogReadResult | undefined | Promise<LogReadResult | undefined>;
   /** True while the last line that was read is incomplete. */

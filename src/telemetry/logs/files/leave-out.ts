@@ -1,5 +1,5 @@
 /** Filters out lines that must not be kept, such as lines with passwords, before anything is stored or sent. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { ContainerLogLine } from '../line.ts';
 import { compileTimeLimitedRegexp } from '../store/line-match.ts';
 

@@ -16,7 +16,7 @@ const LINE_FEED = 10;
 export const allocateLogReadBuffer = (): Buffer => Buffer.allocUnsafe(CHUNK_BYTES);
 
 export interface LogFileReader {
-  /** Reads on; undefined if there is nothing new. The chunk's bytes are part of `buffer`. Faults: those of reading files. */
+  /** Reads on; undefined if there is nothing new. The chunk's bytes are part of `buffer`. @throws those of reading files. */
   read(buffer: Buffer): LogFileChunk | undefined;
   close(): void;
 }

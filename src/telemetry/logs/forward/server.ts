@@ -7,7 +7,7 @@ import { createServer, type Socket } from 'node:net';
 import { gunzipSync, zstdDecompressSync } from 'node:zlib';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { DecodeBudget } from '#src/telemetry/decode-budget.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ReceivedLogEvent } from '../line.ts';
@@ -49,7 +49,7 @@ export interface FluentdForwardServerOptions {
   log: Log;
 }
 
-/** Starts listening on the port. Faults: the errors of `listen`. */
+/** Starts listening on the port. @throws the errors of `listen`. */
 export function createFluentdForwardServer(options: FluentdForwardServerOptions): Promise<FluentdForwardServer> {
   const { port, host, log } = options;
   const chunks = new BoundedCache<string, true>({ bytesMax: CHUNK_IDS_BYTES_MAX });

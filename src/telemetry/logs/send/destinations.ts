@@ -1,7 +1,7 @@
 /** Creates a sender for each destination of the settings. */
 import { lookup as lookupByHost, type LookupAddress } from 'node:dns';
 import type { LookupFunction } from 'node:net';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';

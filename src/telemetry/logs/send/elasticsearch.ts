@@ -1,5 +1,5 @@
 /** Sends lines to Elasticsearch and OpenSearch by `_bulk`. Each line has an id of its own, so a line that arrives twice is stored once. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import {
   runLogPostAndClassify,
   isRetriableLogStatus,

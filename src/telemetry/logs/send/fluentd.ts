@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import type { LookupFunction, Socket } from 'node:net';
 import { hostname } from 'node:os';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { openEgressConnection } from '#src/drivers/egress/egress.ts';
 import { buildFluentdPing, checkFluentdPong } from '../forward/handshake.ts';
 import {

@@ -1,7 +1,7 @@
 /** The result of sending log lines, shared by all protocols, and the HTTP request helper. */
 import type { LookupFunction } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createEgressAgents, sendEgressRequest } from '#src/drivers/egress/egress.ts';
 import { tlsTrustOptions } from '#src/drivers/trust.ts';
 import type { OutgoingLogLine } from './sent-line.ts';

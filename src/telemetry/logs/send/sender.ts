@@ -7,7 +7,7 @@ import { backoffMs } from '#src/base/backoff.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { telemetryReceiverName, type TelemetryReceiverState } from '#src/telemetry/receiver-state.ts';
 import type { LogHistory } from '../store/history.ts';
 import type { LogSource } from '../store/sources.ts';

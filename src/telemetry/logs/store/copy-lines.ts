@@ -10,7 +10,8 @@ const BLOCKS_PER_STEP = 8;
 
 /**
  * Copies the lines of `sources`. `to` must be empty or hold the lines that precede those of `from`. Yields after each
- * short step. Faults: SQLite errors.
+ * short step.
+ * @throws SQLite errors.
  */
 export function* copyStoredLogLines(
   { from, to }: { from: LogSegment; to: LogSegment },

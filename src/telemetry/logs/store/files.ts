@@ -4,7 +4,7 @@
  */
 import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { type LogSegment, openLogSegment } from './segment.ts';
 import { copyLogSources } from './sources.ts';
@@ -18,8 +18,8 @@ export interface LogHistoryLimits {
 }
 
 /**
- * Creates the next log history file, and copies into it the rows of the container runs that are still active. Faults:
- * SQLite errors.
+ * Creates the next log history file, and copies into it the rows of the container runs that are still active.
+ * @throws SQLite errors.
  */
 export function createNextLogSegment(before: LogSegment, directory: string, kept: ReadonlySet<number>): LogSegment {
   // The file gets its final name only once the rows of the container runs are copied. Without their positions, all logs

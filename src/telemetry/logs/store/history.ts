@@ -65,10 +65,10 @@ export interface LogHistory {
   describe(pod: LoggedPodInfo): void;
   /**
    * Adds lines. They are written with the next flush, or at once if many are pending.
-   * Faults: SQLite errors. The lines then stay in memory, and the caller must add no more until a flush succeeds.
+   * @throws SQLite errors. The lines then stay in memory, and the caller must add no more until a flush succeeds.
    */
   append(source: LogSource, lines: readonly ContainerLogLine[], position: string): void;
-  /** Writes the pending lines. Faults: errors of SQLite. */
+  /** Writes the pending lines. @throws errors of SQLite. */
   flush(): void;
   /** Whether the current file has reached its share of the size limit, so that `tidy` is due. */
   isFileFull(): boolean;
@@ -96,7 +96,7 @@ export interface LogHistoryOptions {
   log: Log;
 }
 
-/** Opens the history. Faults: errors of SQLite, when not even a new file can be written. */
+/** Opens the history. @throws errors of SQLite, when not even a new file can be written. */
 export function openLogHistory(options: LogHistoryOptions): LogHistory {
   return new StoredHistory(options);
 }

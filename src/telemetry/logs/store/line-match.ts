@@ -3,7 +3,7 @@
  * Expressions come from users and may run practically forever on some lines, so they run with a time limit.
  */
 import { createContext, Script } from 'node:vm';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { compileLogPattern } from '#src/telemetry/pattern.ts';
 import type { TrigramIndexer } from './trigrams.ts';
 
@@ -22,13 +22,13 @@ export interface CompiledLogSearch {
   find: ((texts: string) => number[]) | undefined;
 }
 
-/** Compiles a search. Faults: LOGS_PATTERN, which names the error in the expression. */
+/** Compiles a search. @throws LOGS_PATTERN, which names the error in the expression. */
 export function compileLogSearch(
   asked: { search?: string; regexp?: string },
   grams: TrigramIndexer,
 ): CompiledLogSearch {
   if (asked.regexp !== undefined && asked.search !== undefined)
-    throw new Fault('LOGS_PATTERN', 'look for a text or for a regular expression, not for both', 'never');
+    throw new KontikiError('LOGS_PATTERN', 'look for a text or for a regular expression, not for both', 'never');
   if (asked.regexp !== undefined) {
     const test = compileTimeLimitedRegexp(asked.regexp);
     return { query: grams.query(requiredRegexpLiterals(asked.regexp)), find: (texts) => test(texts.split('\n')) };
@@ -56,7 +56,8 @@ function linesWith(texts: string, sought: string): number[] {
 }
 
 /**
- * Compiles a regular expression into a function that returns the indices of the matching lines. Faults: LOGS_PATTERN.
+ * Compiles a regular expression into a function that returns the indices of the matching lines.
+ * @throws LOGS_PATTERN.
  */
 export function compileTimeLimitedRegexp(pattern: string): (lines: readonly string[]) => number[] {
   const expression = compileLogPattern(pattern);
@@ -81,7 +82,12 @@ export function compileTimeLimitedRegexp(pattern: string): (lines: readonly stri
         if ((error as { code?: string }).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error;
         const usedMs = process.cpuUsage(before).user / 1000;
         if (usedMs < EXPRESSION_MS_MAX / 2 && tries < TRIES_MAX) continue;
-        throw new Fault('LOGS_PATTERN', `'${pattern}' takes too long; repeat less within repetitions`, 'never', error);
+        throw new KontikiError(
+          'LOGS_PATTERN',
+          `'${pattern}' takes too long; repeat less within repetitions`,
+          'never',
+          error,
+        );
       }
     }
   };

@@ -31,7 +31,7 @@ export interface LogSearchResult {
   isCut: boolean;
 }
 
-/** Searches all files. Faults: LOGS_PATTERN; errors of SQLite when a file is damaged. */
+/** Searches all files. @throws LOGS_PATTERN; errors of SQLite when a file is damaged. */
 export async function searchLogHistory(history: LogHistory, sought: LogSearchCriteria): Promise<LogSearchResult> {
   const match = compileLogSearch(sought, history.grams);
   const finder = new Finder(sought, match);

@@ -7,7 +7,7 @@
  * copy of those rows from the previous file.
  */
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 
 /** The schema version. Increment it with every schema change, and keep reading the earlier versions. */
 const FORMAT = 1;
@@ -49,7 +49,7 @@ export interface LogSegment {
   close(): void;
 }
 
-/** Opens a file. Faults: LOGS_FORMAT when a newer release wrote it; errors of SQLite when it is damaged. */
+/** Opens a file. @throws LOGS_FORMAT when a newer release wrote it; errors of SQLite when it is damaged. */
 export function openLogSegment(path: string, { isReadOnly }: { isReadOnly: boolean }): LogSegment {
   const database = new DatabaseSync(path, { readOnly: isReadOnly, timeout: BUSY_MS });
   try {
@@ -57,7 +57,7 @@ export function openLogSegment(path: string, { isReadOnly }: { isReadOnly: boole
     if (!isReadOnly) database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL');
     const { user_version: format } = database.prepare('PRAGMA user_version').get() as { user_version: number };
     if (format > FORMAT)
-      throw new Fault('LOGS_FORMAT', `${path} has the format ${format}; this release knows ${FORMAT}`, 'never');
+      throw new KontikiError('LOGS_FORMAT', `${path} has the format ${format}; this release knows ${FORMAT}`, 'never');
     if (format === 0) database.exec(`BEGIN; ${SCHEMA} COMMIT`);
   } catch (error) {
     database.close();

@@ -3,7 +3,7 @@
  * cannot erase the history of others. A completed file is never modified. A copy without those lines replaces it.
  */
 import { copyFileSync } from 'node:fs';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { EXCLUDE_LOG_LINES_ANNOTATION } from '#src/telemetry/pod-facts.ts';
@@ -47,8 +47,8 @@ interface ShrinkOptions {
 }
 
 /**
- * Deletes lines until the history fits its size limit. Yields after each short step. Faults: SQLite errors on a full
- * disk.
+ * Deletes lines until the history fits its size limit. Yields after each short step.
+ * @throws SQLite errors on a full disk.
  */
 export function* shrinkLogHistory(options: ShrinkOptions): Generator<void> {
   const { directory, limits, current, nowMs, log } = options;

@@ -4,7 +4,7 @@
  * Sources: Slack, "Formatting text"; Discord, "Execute Webhook"; Telegram Bot API, sendMessage; ntfy, "Publishing";
  * Adaptive Cards, TextRun.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { sendMail } from '#src/drivers/egress/mail.ts';
 import { requireAcceptedBySlack } from '../destinations.ts';
 import { type AlertMessage, alertWebhookBody } from '../forms.ts';

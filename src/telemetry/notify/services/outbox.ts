@@ -2,7 +2,7 @@
  * The telemetry process's side of `kontiki notify`. Its node says which alerts each receiver should know, and keeps the
  * logs of what was delivered, so that neither a restart of this process nor a new leader repeats a message.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { TelemetryReceiverState } from '#src/telemetry/receiver-state.ts';

@@ -3,7 +3,7 @@
  * (../checksums/block-file.ts), and its metadata (marks-files.ts).
  */
 import { dirname, join } from 'node:path';
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { SystemError, VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
 import type { VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
 import { VOLUME_REGION_BYTES, type VolumeDiskResult } from '#src/volumes/replication/messages.ts';
@@ -54,7 +54,7 @@ export class VolumeCopyFiles {
     this.#legacyMarks = legacyMarks;
   }
 
-  /** Opens the files of a copy, creating them if they are missing. Faults: VOLUME_DAMAGED. */
+  /** Opens the files of a copy, creating them if they are missing. @throws VOLUME_DAMAGED. */
   static async open(context: BlockFileContext, folder: string, bytes: number): Promise<VolumeCopyFiles> {
     const { disk } = context;
     await disk.makeFolder(folder);
@@ -90,8 +90,8 @@ export class VolumeCopyFiles {
   }
 
   /**
-   * Reads the header of a copy that is not open. Returns undefined if the files are missing or new. Faults:
-   * VOLUME_DAMAGED.
+   * Reads the header of a copy that is not open. Returns undefined if the files are missing or new.
+   * @throws VOLUME_DAMAGED.
    */
   static async headIn(disk: VolumeDisk, folder: string): Promise<VolumeCopyHeader | undefined> {
     return (await storedMarksIn(disk, folder))?.header?.head;
@@ -102,7 +102,7 @@ export class VolumeCopyFiles {
     const data = await undefinedIfPathMissing(disk.stat(join(folder, 'data')));
     if ((data?.bytes ?? 0) > 0) return false;
     const stored = await readMarksFiles(disk, folder).catch((error: unknown) => {
-      if (!isFault(error, 'VOLUME_DAMAGED')) throw error;
+      if (!isKontikiError(error, 'VOLUME_DAMAGED')) throw error;
     });
     return (stored?.header?.head.syncedMark ?? 0) > 0;
   }

@@ -65,7 +65,7 @@ export function buildVolumeCopyMetadata(
   return { bytes, generation, even, floor, ...(isMoved === true && { isMoved }), cluster, lineage, shared, cuts };
 }
 
-/** Reads the metadata of a copy that is not open. Faults: VOLUME_DAMAGED, and disk errors. */
+/** Reads the metadata of a copy that is not open. @throws VOLUME_DAMAGED, and disk errors. */
 export async function readVolumeCopyMetadata(disk: VolumeDisk, folder: string): Promise<VolumeCopyMetadata> {
   const head = await VolumeCopyFiles.headIn(disk, folder);
   const bytes = head === undefined ? 0 : (await disk.stat(join(folder, 'data'))).bytes;

@@ -2,7 +2,7 @@
  * Resyncs and compares the copies of volumes that no Pod uses. Only a writer can do that, so a node with a copy
  * temporarily becomes the writer. It yields to any other caller that needs the volume meanwhile.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { isVolumeVerifyPending, type VolumeRecord } from '#src/volumes/record.ts';

@@ -7,7 +7,7 @@
  * write to a new region waits for one sync.
  */
 import { join } from 'node:path';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { SystemError, VolumeDisk, VolumeFileHandle, VolumeFileWrite } from '#src/base/ports/volume-disk.ts';
 import type { VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
 import { salvageFile } from '../checksums/bad-sectors.ts';
@@ -45,7 +45,7 @@ export interface StoredMarks extends StoredMarksFiles {
   header: HeaderSlot | undefined;
 }
 
-/** Reads the files without changing them. Returns undefined if both are missing. Faults: VOLUME_DAMAGED. */
+/** Reads the files without changing them. Returns undefined if both are missing. @throws VOLUME_DAMAGED. */
 export async function readMarksFiles(disk: VolumeDisk, folder: string): Promise<StoredMarks | undefined> {
   const [regions, marks, legacyEpochs] = await Promise.all(
     [...MARKS_FILES, LEGACY_EPOCHS_FILE].map((name) => salvageFile(disk, join(folder, name))),

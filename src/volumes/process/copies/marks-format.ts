@@ -9,7 +9,7 @@
  * In `marks`, only the marks follow. That is the file that earlier releases read.
  */
 import { crc32 } from 'node:zlib';
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
 
 export const HEADER_SLOT_BYTES = 4096;

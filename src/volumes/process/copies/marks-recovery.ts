@@ -1,5 +1,5 @@
 /** Decides from the files `regions` and `marks`, of which either may be damaged, what a copy's metadata is. Pure. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { SalvagedFile } from '../checksums/bad-sectors.ts';
 import {
   createRegionTable,
@@ -31,7 +31,7 @@ export interface RecoveredMarks {
   isDamaged: boolean;
 }
 
-/** Returns the newest header, or undefined if the copy has never had one. Faults: VOLUME_DAMAGED. */
+/** Returns the newest header, or undefined if the copy has never had one. @throws VOLUME_DAMAGED. */
 export function newestHeaderOf({ folder, regions, marks, legacyEpochs }: StoredMarksFiles): HeaderSlot | undefined {
   const [plain] = decodeHeaderSlots(marks?.content);
   const isLegacy = plain !== undefined && (plain.table === undefined || legacyEpochs !== undefined);
@@ -42,7 +42,11 @@ export function newestHeaderOf({ folder, regions, marks, legacyEpochs }: StoredM
   const isUnreadable = [regions, marks].every((file) => file === undefined || file.badBlocks.length > 0);
   const isNew = (marks?.content.length ?? TABLE_AT) >= TABLE_AT && marks?.content.some((byte) => byte !== 0) !== true;
   if (!isLegacy && !isUnreadable && (newest !== undefined || isNew)) return newest;
-  throw new Fault('VOLUME_DAMAGED', `the marks in ${folder} are damaged: the replica must be rebuilt`, 'elsewhere');
+  throw new KontikiError(
+    'VOLUME_DAMAGED',
+    `the marks in ${folder} are damaged: the replica must be rebuilt`,
+    'elsewhere',
+  );
 }
 
 /** `header` is the result of `newestHeaderOf`, and `bootId` that of the running machine. */

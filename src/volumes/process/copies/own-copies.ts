@@ -11,7 +11,7 @@
 import { join } from 'node:path';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import { assert, errorMessageOf, isFault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import { oldestValidGeneration, type VolumeRecord } from '#src/volumes/record.ts';
@@ -304,7 +304,7 @@ export class NodeVolumeCopies {
       this.#on.log(`restored the previously removed local replica of volume ${id}`);
     const isBehind = copies.some(({ node, state }) => node === this.#node && state === 'behind');
     await readVolumeCopyMetadata(this.#disk, folder).catch(async (error: unknown) => {
-      if (!isBehind || !isFault(error, 'VOLUME_DAMAGED')) throw error;
+      if (!isBehind || !isKontikiError(error, 'VOLUME_DAMAGED')) throw error;
       await this.#moveAside(id, errorMessageOf(error));
     });
     const labelFile = await readVolumeCopyLabel(this.#disk, folder);

@@ -3,12 +3,12 @@
  * backup may have read `marks` before `data`. A region without a mark is treated as zeros, so its data would be neither
  * compared nor sent to a new copy.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { VolumeDiskResult } from '#src/volumes/replication/messages.ts';
 import { UNKNOWN_COPY_SYNC_MARK } from '#src/volumes/replication/proof.ts';
 import type { VolumeCopyFiles } from './copy-files.ts';
 
-/** Gives the lowest mark to each region that has data and no mark. Faults: VOLUME_FAILED. */
+/** Gives the lowest mark to each region that has data and no mark. @throws VOLUME_FAILED. */
 export async function initializeMissingRegionMarks(files: VolumeCopyFiles): Promise<void> {
   const { head, marks } = files.stored!;
   const found: [region: number, mark: number][] = [];
@@ -19,6 +19,6 @@ export async function initializeMissingRegionMarks(files: VolumeCopyFiles): Prom
   if (found.length === 0) return;
   const { error } = await new Promise<VolumeDiskResult>((resolve) => files.writeMarks(head, found, resolve));
   if (error !== undefined)
-    throw new Fault('VOLUME_FAILED', `the marks in ${files.folder} cannot be written (${error})`, 'later');
+    throw new KontikiError('VOLUME_FAILED', `the marks in ${files.folder} cannot be written (${error})`, 'later');
   for (const [region, mark] of found) marks[region] = mark;
 }

@@ -17,7 +17,7 @@ import {
   type JournalCommits,
   type TakenDiskEvents,
 } from '#src/base/crash-states.ts';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { FaultyVolume } from '../devices/faulty-device.ts';
 import { FUSE_FILE_ERRNO } from '../devices/fuse.ts';
@@ -57,7 +57,7 @@ interface DivertedDisksHost {
   pageCache?: PageCacheControl;
 }
 
-const refusal = (message: string): Fault => new Fault('VOLUME_FAULT', message, 'never');
+const refusal = (message: string): KontikiError => new KontikiError('VOLUME_FAULT', message, 'never');
 
 export class DivertedDisks {
   readonly #host: DivertedDisksHost;
@@ -76,7 +76,7 @@ export class DivertedDisks {
     return this.#session?.divert(volume);
   }
 
-  /** Faults: VOLUME_FAULT. */
+  /** @throws VOLUME_FAULT. */
   async answer(request: DivertedDisksRequest): Promise<TakenDiskEvents | undefined> {
     if (request.type === 'divert') {
       this.#requireUnmounted(request.volumes);

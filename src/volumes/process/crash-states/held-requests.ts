@@ -3,7 +3,7 @@
  * answer before a flush, and the journal and other files before a write of data.
  */
 import { type DiskHolds, HELD_FLUSHES_MAX } from '#src/base/crash-states.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
 /** The journal can depend on the held write after all, as after a truncation inside a page. Then only this ends the wait. */

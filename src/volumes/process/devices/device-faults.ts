@@ -3,7 +3,7 @@
  * it expires.
  * Read next: faulty-device.ts (what a device does), src/node/faults/pod-fault.ts (the caller).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { DeviceFault, DeviceFaultCounts, DeviceFaultRequest } from '#src/base/pod-faults.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import { type FaultyDevice, makeDeviceFaulty } from './faulty-device.ts';
@@ -33,7 +33,7 @@ export class VolumeDeviceFaults {
     this.#host = host;
   }
 
-  /** Faults: VOLUME_FAULT if a volume is not mounted here or has a fault already, or if the fault has expired. */
+  /** @throws VOLUME_FAULT if a volume is not mounted here or has a fault already, or if the fault has expired. */
   async answer(request: DeviceFaultRequest): Promise<unknown> {
     if ('end' in request) return await this.#end(request.end.id);
     if ('begin' in request) return this.#begin(request.begin);
@@ -45,9 +45,9 @@ export class VolumeDeviceFaults {
     const served = this.#host.writers.served.get(id);
     const staged = this.#host.devices.mounts.of(id);
     if (served?.device === undefined || served.volume.hasEnded || staged === undefined)
-      throw new Fault('VOLUME_FAULT', `the volume ${id} is not mounted`, 'never');
+      throw new KontikiError('VOLUME_FAULT', `the volume ${id} is not mounted`, 'never');
     if ([...this.#active.values()].some(({ devices }) => devices.some((one) => one.served === served)))
-      throw new Fault('VOLUME_FAULT', `the volume ${id} has a fault already`, 'never');
+      throw new KontikiError('VOLUME_FAULT', `the volume ${id} has a fault already`, 'never');
     return { served, path: staged.type === '' ? '' : staged.path };
   }
 
@@ -66,7 +66,7 @@ export class VolumeDeviceFaults {
   /** Ends a fault, and returns its counts by volume. */
   async #end(id: string): Promise<Record<string, DeviceFaultCounts>> {
     const fault = this.#active.get(id);
-    if (fault === undefined) throw new Fault('VOLUME_FAULT', 'the fault of the disk has ended early', 'never');
+    if (fault === undefined) throw new KontikiError('VOLUME_FAULT', 'the fault of the disk has ended early', 'never');
     this.#active.delete(id);
     fault.expiry.cancel();
     const ending = fault.devices.map(async ({ served, device }) => {

@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, rmdir, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
 import { FILE_SYSTEM_COMMAND_MS, runVolumeCommand, VOLUME_COMMAND_MS } from '../commands.ts';
@@ -66,7 +66,8 @@ export async function mountFuse(descriptor: number, folder: string, ...more: str
   let said = '';
   child.stderr!.setEncoding('utf8').on('data', (text: string) => (said += text));
   const code = await new Promise((resolve, reject) => child.on('error', reject).on('close', resolve));
-  if (code !== 0) throw new Fault('VOLUME_COMMAND', `FUSE cannot be mounted at ${folder}: ${said.trim()}`, 'later');
+  if (code !== 0)
+    throw new KontikiError('VOLUME_COMMAND', `FUSE cannot be mounted at ${folder}: ${said.trim()}`, 'later');
 }
 
 /** Attaches a loop device to the file that is served in this folder, and returns the device. */
@@ -107,7 +108,7 @@ export async function growUnmounted(device: string, type: string, first: Buffer,
   // If the device is smaller than the file system, e2fsck would treat the missing part as damage and record that in the
   // superblock.
   if (type === 'ext4' && isExt4(first) && ext4Bytes(first) > bytes)
-    throw new Fault(
+    throw new KontikiError(
       'VOLUME_SMALL',
       `the file system has ${ext4Bytes(first)} bytes and its volume only ${bytes}: enlarge the claim to that size`,
       'later',
@@ -143,13 +144,18 @@ export async function grow(
   await runVolumeCommand('losetup', ['-c', device]);
   // Verify that the device grew. Otherwise resize2fs would find nothing to do, and report success.
   const has = SECTOR_BYTES * Number(await readFile(`/sys/block/${basename(device)}/size`, 'utf8'));
-  if (has < bytes) throw new Fault('VOLUME_SMALL', `${device} still has ${has} bytes, not ${bytes}`, 'later');
+  if (has < bytes) throw new KontikiError('VOLUME_SMALL', `${device} still has ${has} bytes, not ${bytes}`, 'later');
   if (mounted?.type === 'ext4')
     await runVolumeCommand('resize2fs', [device], FILE_SYSTEM_COMMAND_MS).catch((error: unknown) => {
       const said = errorMessageOf(error);
       const hint = 'a mounted ext4 grows only for a process with the capability SYS_RESOURCE';
       if (!said.includes('Permission denied')) throw error;
-      throw new Fault('VOLUME_COMMAND', `${said} (${hint}; it grows when the volume is next mounted)`, 'later', error);
+      throw new KontikiError(
+        'VOLUME_COMMAND',
+        `${said} (${hint}; it grows when the volume is next mounted)`,
+        'later',
+        error,
+      );
     });
   if (mounted?.type === 'xfs') await runVolumeCommand('xfs_growfs', [mounted.path]);
 }

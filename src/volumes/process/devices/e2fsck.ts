@@ -1,6 +1,6 @@
 /** Checks and repairs the ext4 file system of a volume with e2fsck. It runs on the loop device, so every copy gets its changes. */
 import { spawn } from 'node:child_process';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { FileSystemRepairResult } from '#src/volumes/records/messages.ts';
 import { FILE_SYSTEM_COMMAND_MS, VOLUME_COMMAND_ENV } from '../commands.ts';
 
@@ -14,7 +14,7 @@ const OUTPUT_CHARS_MAX = 16_384;
 const READ_ERROR = /Error reading block \d+|Input\/output error/;
 
 /**
- * Faults: VOLUME_UNREADABLE if e2fsck could not read a block. With `-y` it would overwrite that block, which can cost all
+ * @throws VOLUME_UNREADABLE if e2fsck could not read a block. With `-y` it would overwrite that block, which can cost all
  * files, and a snapshot that lacks the block cannot undo this.
  */
 async function e2fsck(options: string[], device: string): Promise<{ code: number; output: string }> {
@@ -32,9 +32,9 @@ async function e2fsck(options: string[], device: string): Promise<{ code: number
   };
   for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', append);
   const code = await new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve));
-  if (code === null) throw new Fault('VOLUME_COMMAND', `e2fsck was ended by ${child.signalCode}`, 'later');
+  if (code === null) throw new KontikiError('VOLUME_COMMAND', `e2fsck was ended by ${child.signalCode}`, 'later');
   if (readError !== undefined)
-    throw new Fault(
+    throw new KontikiError(
       'VOLUME_UNREADABLE',
       `a part of the file system cannot be read (${readError}), and a repair would overwrite it. ` +
         "Bring back the nodes that 'kontiki volume' shows as away; if no replica has the damaged blocks, restore a backup",
@@ -51,20 +51,21 @@ function firstLinesOf(output: string): string {
 }
 
 /**
- * Makes the repairs that are safe without an administrator. Faults: VOLUME_NEEDS_REPAIR with e2fsck's findings if others
- * are needed, VOLUME_UNREADABLE, VOLUME_COMMAND.
+ * Makes the repairs that are safe without an administrator.
+ * @throws VOLUME_NEEDS_REPAIR with e2fsck's findings if others are needed, VOLUME_UNREADABLE, VOLUME_COMMAND.
  */
 export async function checkExt4(device: string, { isForced }: { isForced: boolean }): Promise<void> {
   const { code, output } = await e2fsck(isForced ? ['-f', '-p'] : ['-p'], device);
   if ((code & ~CORRECTED) === 0) return;
   if (code === UNCORRECTED || /superblock/i.test(output))
-    throw new Fault('VOLUME_NEEDS_REPAIR', firstLinesOf(output), 'later');
-  throw new Fault('VOLUME_COMMAND', `e2fsck exited with code ${code}: ${firstLinesOf(output)}`, 'later');
+    throw new KontikiError('VOLUME_NEEDS_REPAIR', firstLinesOf(output), 'later');
+  throw new KontikiError('VOLUME_COMMAND', `e2fsck exited with code ${code}: ${firstLinesOf(output)}`, 'later');
 }
 
 /**
  * Checks all metadata without writing. A full check that may write creates `lost+found`, which volumes lack
- * (root-folder.ts): it reports that as a repair, and fails if no inode is free. Faults: VOLUME_UNREADABLE, VOLUME_COMMAND.
+ * (root-folder.ts): it reports that as a repair, and fails if no inode is free.
+ * @throws VOLUME_UNREADABLE, VOLUME_COMMAND.
  */
 export async function isExt4Sound(device: string): Promise<boolean> {
   const { code, output } = await e2fsck(['-f', '-n'], device);
@@ -72,7 +73,7 @@ export async function isExt4Sound(device: string): Promise<boolean> {
   return code === 0 && !output.includes('Fix? no');
 }
 
-/** Makes all repairs, including those that drop damaged files. Faults: VOLUME_UNREADABLE, before any such repair. */
+/** Makes all repairs, including those that drop damaged files. @throws VOLUME_UNREADABLE, before any such repair. */
 export async function repairExt4(device: string): Promise<FileSystemRepairResult> {
   // These two runs destroy nothing. The first reads the journal, and the second all other metadata.
   const safe = await e2fsck(['-p'], device);

@@ -2,7 +2,7 @@
  * Creates the file system of a new volume. Its features are fixed here rather than taken from the host's defaults,
  * because after a failover the volume may be mounted on any other node, whose programs and kernel may be older.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 
 /**
  * The ext4 features, all supported since e2fsprogs 1.43 and Linux 3.18. They are passed after `none`, which clears the
@@ -30,7 +30,7 @@ export const FILE_SYSTEM_FORMATTERS: Record<string, (device: string, run: Run) =
     await make('assume_storage_prezeroed=1').catch(async (error: unknown) => {
       // e2fsprogs before 1.47 rejects the option that declares the device zeroed. The mount option noinit_itable then
       // keeps the kernel from writing the zeros.
-      if (!isFault(error, 'VOLUME_COMMAND') || !error.message.includes('Bad option')) throw error;
+      if (!isKontikiError(error, 'VOLUME_COMMAND') || !error.message.includes('Bad option')) throw error;
       await make('lazy_itable_init=1,lazy_journal_init=1');
     });
   },

@@ -5,7 +5,7 @@
 import { closeSync, constants, openSync, writeSync, writevSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';
 import { once } from 'node:events';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { releaseBuffer, takeBuffer } from '../buffer-pool.ts';
 
 export const FUSE_FILE_ERRNO = { EIO: 5, ENOENT: 2, EINVAL: 22, ENOSPC: 28, ENOSYS: 38, EOPNOTSUPP: 95 } as const;

@@ -22,7 +22,7 @@ const SCRIPT = `
     find lost+found -maxdepth 0 -type d -empty -size 4096c -delete || true
   fi`;
 
-/** Runs in a child process, because this process serves the requests that it causes. Faults: VOLUME_COMMAND. */
+/** Runs in a child process, because this process serves the requests that it causes. @throws VOLUME_COMMAND. */
 export async function prepareRootFolder(path: string): Promise<void> {
   await runVolumeCommand('sh', ['-ec', SCRIPT, 'prepare-root', path]);
 }

@@ -2,7 +2,7 @@
  * A volume that this node writes: the file that the kernel uses, and the writer that keeps all copies equal
  * (replication/writer.ts).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeLeaseState } from '#src/volumes/fencing/pod-fence.ts';
@@ -213,10 +213,10 @@ export class ServedVolume {
     });
   }
 
-  /** Marks whole blocks as lost. Faults: VOLUME_DAMAGED if a copy runs a release that cannot store that. */
+  /** Marks whole blocks as lost. @throws VOLUME_DAMAGED if a copy runs a release that cannot store that. */
   async lose(at: number, length: number): Promise<void> {
     if (!this.#writer.storesLostBlocks)
-      throw new Fault(
+      throw new KontikiError(
         'VOLUME_DAMAGED',
         `the content for ${this.id} has lost blocks: upgrade the nodes of its replicas`,
         'later',
@@ -270,7 +270,8 @@ export class ServedVolume {
 
   /**
    * Releases these volumes for a successor process: stops reading requests, finishes and syncs those already read, and
-   * closes the writers. Faults: VOLUME_BUSY if that takes too long, in which case all volumes keep being served.
+   * closes the writers.
+   * @throws VOLUME_BUSY if that takes too long, in which case all volumes keep being served.
    *
    * A closed writer cannot be reopened, so none is closed until all can be. Otherwise one stalled volume would fail the
    * handover, and leave the Pods of the others waiting for a successor that never comes.
@@ -283,7 +284,7 @@ export class ServedVolume {
       if (clock.monotonicMs() < endMs) continue;
       for (const volume of volumes) volume.#holdRequests(false);
       const ids = busy.map(({ id }) => id).join(', ');
-      throw new Fault('VOLUME_BUSY', `requests to ${ids} did not finish within ${RELEASE_MS / 1000} s`, 'later');
+      throw new KontikiError('VOLUME_BUSY', `requests to ${ids} did not finish within ${RELEASE_MS / 1000} s`, 'later');
     }
     for (const volume of volumes) volume.closeWriter();
     // A synced writer waits for its copies for at most VOLUME_COPY_UNRESPONSIVE_MS.
@@ -345,7 +346,7 @@ export class ServedVolume {
     if (own !== undefined) {
       this.#own.delete(request);
       if (error === undefined) own.resolve(answer);
-      else own.reject(new Fault('VOLUME_FAILED', `the volume ${this.id} does not answer: ${error}`, 'later'));
+      else own.reject(new KontikiError('VOLUME_FAILED', `the volume ${this.id} does not answer: ${error}`, 'later'));
     } else if (this.#heldAnswers !== undefined && data === undefined && error === undefined) {
       this.#heldAnswers.push(answer);
     } else if (error === undefined) {

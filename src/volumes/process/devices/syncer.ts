@@ -8,12 +8,12 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { VOLUME_COMMAND_ENV } from '../commands.ts';
 import { syncArgumentsOf, type SyncTarget } from './device.ts';
 
 export interface VolumeSyncer {
-  /** Takes one call at a time. It has no timeout, since the volume fails a request that waits too long. Faults: VOLUME_COMMAND. */
+  /** Takes one call at a time. It has no timeout, since the volume fails a request that waits too long. @throws VOLUME_COMMAND. */
   sync(): Promise<void>;
   /** Resolves when the call in progress has ended. */
   close(): Promise<void>;
@@ -50,7 +50,8 @@ export function openSyncer(target: SyncTarget): VolumeSyncer {
       answer = Promise.withResolvers();
       shell.stdin?.write('\n');
       const [code, ...words] = (await answer.promise).split(' ');
-      if (code !== '0') throw new Fault('VOLUME_COMMAND', `sync ${args.join(' ')} failed: ${words.join(' ')}`, 'later');
+      if (code !== '0')
+        throw new KontikiError('VOLUME_COMMAND', `sync ${args.join(' ')} failed: ${words.join(' ')}`, 'later');
     },
     async close() {
       shell?.stdin?.end();

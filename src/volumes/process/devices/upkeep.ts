@@ -1,5 +1,5 @@
 /** The periodic work on the volumes that this node writes: trims them, probes them after errors, and releases unused ones. */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { VolumeProcessServices } from '../services.ts';

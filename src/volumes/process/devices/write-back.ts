@@ -10,7 +10,7 @@
  * Read next: syncer.ts (the process that makes the call).
  */
 import { hasOwnWriteBack } from '#src/base/unsynced-writes.ts';
-import { assert, errorMessageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/errors.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { StagedVolume } from '../mounts/mounts.ts';
 import type { VolumeProcessServices } from '../services.ts';

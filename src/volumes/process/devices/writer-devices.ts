@@ -4,7 +4,7 @@
  * Read next: device.ts (the system's programs that do this), ../mounts/staging.ts (the kubelet's calls).
  */
 import { join } from 'node:path';
-import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { FileSystemRepairResult } from '#src/volumes/records/messages.ts';
 import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
@@ -33,9 +33,9 @@ const FIRST_BYTES = 4096;
 /** A placeholder file system type for a volume that only this process reads and writes. */
 const LENT = 'lent';
 
-const emptyFault = ({ id, copies }: VolumeRecord): Fault => {
+const emptyError = ({ id, copies }: VolumeRecord): KontikiError => {
   const nodes = copies.flatMap(({ node, state }) => (state === 'whole' ? [node] : [])).join(' and ');
-  return new Fault(
+  return new KontikiError(
     'VOLUME_EMPTY',
     `the volume ${id} had data, and its files on ${nodes} are gone: put volumes/copies/${id} back into the data directory of one of ` +
       'these nodes, or delete the claim and restore the data from a backup',
@@ -43,8 +43,8 @@ const emptyFault = ({ id, copies }: VolumeRecord): Fault => {
   );
 };
 
-const needsRepairFault = (id: string, cause: Fault): Fault =>
-  new Fault(
+const needsRepairError = (id: string, cause: KontikiError): KontikiError =>
+  new KontikiError(
     cause.code,
     `the file system is damaged: 'kontiki volume repair ${id}' takes a snapshot and repairs it. e2fsck found: ${cause.message}`,
     'later',
@@ -112,7 +112,7 @@ export class VolumeDevices {
         });
       else if (type !== '') {
         const isBlank = first.every((byte) => byte === 0);
-        if (isBlank && record.formatted === true) throw emptyFault(record);
+        if (isBlank && record.formatted === true) throw emptyError(record);
         if (isBlank || (record.formatted !== true && isFormatInterrupted(first, type)))
           await this.#host.kernel.format(loop, type);
         else await this.#host.kernel.growUnmounted(loop, type, Buffer.from(first), record.bytes);
@@ -138,23 +138,23 @@ export class VolumeDevices {
       const { state } = volume;
       await this.withdraw(id, true);
       // e2fsck also complains if it cannot read the volume, and then the file system is not at fault.
-      if (isFault(error, 'VOLUME_NEEDS_REPAIR') && state === 'serving') throw needsRepairFault(id, error);
+      if (isKontikiError(error, 'VOLUME_NEEDS_REPAIR') && state === 'serving') throw needsRepairError(id, error);
       // The cached record may not show the other writer yet, and two nodes would then take the volume from each other.
       const now = state === 'replaced' ? await this.#host.records.newest(id).catch(() => undefined) : undefined;
       const isOurs = now?.writer === this.#host.node() && now.generation === record.generation;
       // If the copies report a newer generation although no other writer claimed the volume, the record comes from a
       // restored cluster and is older than the copies. Retry with a higher generation.
-      if (!isOurs || attempt === GENERATIONS_MAX) throw state === 'empty' ? emptyFault(record) : error;
+      if (!isOurs || attempt === GENERATIONS_MAX) throw state === 'empty' ? emptyError(record) : error;
       await this.serve(wanted, { isUsed, signal }, attempt + 1);
     }
   }
 
-  /** Faults: VOLUME_LATE, after the timeout or once the caller has given up. */
+  /** @throws VOLUME_LATE, after the timeout or once the caller has given up. */
   async #awaitCopies<T>(record: VolumeRecord, answer: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
     const late = Promise.withResolvers<never>();
     const giveUp = (): void => {
       const silent = this.#writers.whoIsSilent(record);
-      late.reject(new Fault('VOLUME_LATE', `the replicas of ${record.id} do not answer: ${silent}`, 'later'));
+      late.reject(new KontikiError('VOLUME_LATE', `the replicas of ${record.id} do not answer: ${silent}`, 'later'));
     };
     const timer = this.#host.clock.after(signal?.aborted === true ? 0 : VOLUME_SERVE_TIMEOUT_MS, giveUp);
     signal?.addEventListener('abort', giveUp);
@@ -302,14 +302,18 @@ export class VolumeDevices {
     });
   }
 
-  /** Faults: VOLUME_MOUNTED if this node has a working device of the volume. */
+  /** @throws VOLUME_MOUNTED if this node has a working device of the volume. */
   requireUnmounted(id: string): void {
     const served = this.#writers.served.get(id);
     if (served?.device !== undefined && !served.volume.hasEnded)
-      throw new Fault('VOLUME_MOUNTED', `${id} is mounted on ${this.#host.node()}: stop its Pods first`, 'never');
+      throw new KontikiError(
+        'VOLUME_MOUNTED',
+        `${id} is mounted on ${this.#host.node()}: stop its Pods first`,
+        'never',
+      );
   }
 
-  /** Runs e2fsck on a volume that is not mounted. A Pod on this node waits meanwhile. Faults: VOLUME_MOUNTED. */
+  /** Runs e2fsck on a volume that is not mounted. A Pod on this node waits meanwhile. @throws VOLUME_MOUNTED. */
   async repairFileSystem(id: string): Promise<FileSystemRepairResult> {
     return await this.lend(id, async (volume) => {
       this.requireUnmounted(id);

@@ -3,7 +3,7 @@
  * Read next: served-volume.ts (a single writer), writer-devices.ts (its block device and file system).
  */
 import { createLoop, pause, type PeriodicLoop } from '#src/base/loop.ts';
-import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { PodFence } from '#src/volumes/fencing/pod-fence.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { VOLUME_WRITER_TICK_MS } from '#src/volumes/replication/messages.ts';
@@ -69,15 +69,15 @@ export class VolumeWriters {
   async claim(id: string, isUsed: boolean, isLent = false): Promise<VolumeRecord> {
     const record = await this.#host.records.change(id, ({ isLent: wasLent, ...now }) => {
       if (now.writer !== undefined && now.writer !== this.#host.node() && wasLent !== true && now.shared !== true)
-        throw new Fault('VOLUME_IN_USE', `the volume ${id} is written by the node ${now.writer}`, 'later');
+        throw new KontikiError('VOLUME_IN_USE', `the volume ${id} is written by the node ${now.writer}`, 'later');
       if (now.source !== undefined && !isLent)
-        throw new Fault('VOLUME_UNFILLED', `the volume ${id} does not have all of its content yet`, 'later');
+        throw new KontikiError('VOLUME_UNFILLED', `the volume ${id} does not have all of its content yet`, 'later');
       const claimed = { ...now, generation: now.generation + 1, writer: this.#host.node() };
       return { ...claimed, ...(isUsed && { formatted: true }), ...(isLent && { isLent }) };
     });
     // The response is the newest record, which may already include later changes.
     if (record.writer === this.#host.node()) return record;
-    throw new Fault('VOLUME_IN_USE', `another node has just claimed the volume ${id}`, 'later');
+    throw new KontikiError('VOLUME_IN_USE', `another node has just claimed the volume ${id}`, 'later');
   }
 
   whoIsSilent({ id, copies }: VolumeRecord): string {

@@ -3,7 +3,7 @@
  * that is attached to it. The local volume records decide the first two cases. For an attached volume, the cluster is
  * queried, and the agent's messages are queued meanwhile.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { nodeWritesOrStoresVolume, type VolumeRecord } from '#src/volumes/record.ts';

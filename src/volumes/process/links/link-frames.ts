@@ -6,7 +6,7 @@
  * only after a `hello` with the flag `wantsProof` has been answered, and the last two only to a copy that
  * `hasBlockChecksums`, so that releases without those kinds can share a volume with this one.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { DiskError, MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
 import { takeBuffer } from '../buffer-pool.ts';
 
@@ -137,7 +137,7 @@ function decode({ byKind }: Layouts, frame: Buffer): { volume: string; message: 
   const flags = frame[1]!;
   const numbersAt = HEAD_BYTES - 4 + frame.readUInt16LE(2);
   if (layout === undefined || frame.length < numbersAt + layout.numbers.length * 8)
-    throw new Fault(
+    throw new KontikiError(
       'VOLUME_FRAME',
       `a message of another node's volumes cannot be read: kind ${frame[0]}`,
       'elsewhere',
@@ -172,7 +172,7 @@ export const decodeMessageFromVolumeCopy = (frame: Buffer): { volume: string; me
 /**
  * Splits a byte stream into frames, without their length prefix. A frame that spans several chunks has a buffer of the
  * pool to itself, which its receiver may release. The splitter returns `copied` if no frame is a view of the chunk.
- * Faults: VOLUME_FRAME.
+ * @throws VOLUME_FRAME.
  */
 export function createFrameSplitter(take: (frame: Buffer) => void): (chunk: Buffer) => 'copied' | undefined {
   const prefix = Buffer.alloc(4);
@@ -195,7 +195,11 @@ export function createFrameSplitter(take: (frame: Buffer) => void): (chunk: Buff
       }
       const length = prefix.readUInt32LE(0);
       if (length > FRAME_BYTES_MAX)
-        throw new Fault('VOLUME_FRAME', `a message has ${length} bytes; at most ${FRAME_BYTES_MAX} are taken`, 'never');
+        throw new KontikiError(
+          'VOLUME_FRAME',
+          `a message has ${length} bytes; at most ${FRAME_BYTES_MAX} are taken`,
+          'never',
+        );
       if (at + length > chunk.length) target = takeBuffer(length);
       else {
         isShared = true;

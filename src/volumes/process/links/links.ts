@@ -5,7 +5,7 @@
  * Each volume has its own connections, so that TCP shares the bandwidth between volumes, and one volume's commits do not
  * queue behind another's bulk writes. The file requests of all shared volumes use one more connection.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type {
   VolumeConnection,
@@ -152,11 +152,11 @@ export class VolumeLinks {
       link.send(encodeMessageToVolumeCopy(volume, message), message.type === 'write' && message.mayWait === true);
   }
 
-  /** Sends one content request to another node. Faults: VOLUME_LINK, and those of the other process. */
+  /** Sends one content request to another node. @throws VOLUME_LINK, and those of the other process. */
   askContent(node: string, asked: object): AsyncGenerator<VolumeExtent, unknown, void> {
     const address = this.#addresses[node];
     if (address === undefined || this.#certificates === undefined)
-      throw new Fault('VOLUME_LINK', `the address of the volume process of ${node} is not known`, 'later');
+      throw new KontikiError('VOLUME_LINK', `the address of the volume process of ${node} is not known`, 'later');
     return this.#network.askContent({ node, address, certificates: this.#certificates }, asked);
   }
 

@@ -2,7 +2,7 @@
  * The call handlers of the CSI driver `replicated.kontiki` (github.com/container-storage-interface/spec, 1.x). csi.ts
  * serves them.
  */
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { VOLUME_FILE_SYSTEMS } from '../devices/device.ts';
 import { XFS_BYTES_MIN } from '../devices/formats.ts';
 import {
@@ -15,7 +15,7 @@ import { checkVolumeSize } from '#src/volumes/records/space.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { SHARED_MOUNT_OPTIONS } from '#src/volumes/shared/shares.ts';
 import { dropVolumeSnapshot, fillVolumeFromSource, takeVolumeSnapshot } from '../content.ts';
-import { lostVolumeSnapshotFault } from '../snapshots/take-snapshots.ts';
+import { lostVolumeSnapshotError } from '../snapshots/take-snapshots.ts';
 import type { VolumesProcess } from '../process.ts';
 
 export const REPLICATED_CSI_DRIVER_NAME = 'replicated.kontiki';
@@ -64,7 +64,7 @@ export interface CsiRequest {
 }
 
 const refuse = (message: string): never => {
-  throw new Fault('VOLUME_ARGUMENT', message, 'never');
+  throw new KontikiError('VOLUME_ARGUMENT', message, 'never');
 };
 
 const isMultiNode = (capability: Capability | null): boolean => MULTI_NODE.includes(capability?.accessMode?.mode ?? 0);
@@ -140,7 +140,7 @@ function shown(volume: string, one: VolumeSnapshotRecord): object {
 
 const found = async (volumes: VolumesProcess, id: string): Promise<VolumeRecord | undefined> =>
   await volumes.records.newest(id).catch((error: unknown) => {
-    if (isFault(error, 'VOLUME_UNKNOWN')) return undefined;
+    if (isKontikiError(error, 'VOLUME_UNKNOWN')) return undefined;
     throw error;
   });
 
@@ -154,8 +154,12 @@ async function sourceOf(
   const record = await found(volumes, volume);
   const taken = record?.snapshots.find(({ id }) => id === name);
   if (record === undefined || (source.snapshot && taken === undefined))
-    throw new Fault('VOLUME_UNKNOWN', `there is no ${source.snapshot?.snapshotId ?? `volume ${volume}`}`, 'never');
-  if (taken?.nodes?.length === 0) throw lostVolumeSnapshotFault(volume, name);
+    throw new KontikiError(
+      'VOLUME_UNKNOWN',
+      `there is no ${source.snapshot?.snapshotId ?? `volume ${volume}`}`,
+      'never',
+    );
+  if (taken?.nodes?.length === 0) throw lostVolumeSnapshotError(volume, name);
   return taken === undefined
     ? { from: { volume }, bytes: record.bytes }
     : { from: { volume, snapshot: name }, bytes: taken.bytes };
@@ -205,7 +209,7 @@ export const createCsiCallHandlers = (volumes: VolumesProcess, filling: Filling 
       const made = await volumes.records.ask({ create: { ...wanted, ...(source && { source: source.from }) } });
       const { requiredBytes = 0, limitBytes = 0 } = capacityRange ?? {};
       if (made !== undefined && (made.bytes < requiredBytes || (limitBytes > 0 && made.bytes > limitBytes)))
-        throw new Fault('VOLUME_EXISTS', `there is a volume ${name} already, with ${made.bytes} bytes`, 'never');
+        throw new KontikiError('VOLUME_EXISTS', `there is a volume ${name} already, with ${made.bytes} bytes`, 'never');
       if (source !== undefined) await filled(volumes, filling, name);
       const contentSource = request.volumeContentSource;
       return {
@@ -261,7 +265,7 @@ export const createCsiCallHandlers = (volumes: VolumesProcess, filling: Filling 
       const { writer, isLent, shared } = await volumes.records.record(volumeId);
       if (shared === true) return {};
       if (writer !== undefined && writer !== nodeId && isLent !== true)
-        throw new Fault('VOLUME_IN_USE', `the volume ${volumeId} is written by the node ${writer}`, 'later');
+        throw new KontikiError('VOLUME_IN_USE', `the volume ${volumeId} is written by the node ${writer}`, 'later');
       return {};
     },
     async ControllerUnpublishVolume({ volumeId, nodeId }) {

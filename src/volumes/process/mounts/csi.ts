@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { status } from '@grpc/grpc-js';
 import { createPluginGrpcServer } from '#src/drivers/plugins/grpc-server.ts';
 import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { shortenSocketPath } from '#src/drivers/plugins/socket-path.ts';
 import {
   createCsiCallHandlers,
@@ -50,12 +50,12 @@ const REQUIRED_FIELDS: Record<string, readonly (keyof CsiRequest)[]> = {
   NodeExpandVolume: ['volumeId', 'volumePath'],
 };
 
-/** Protobuf decodes an absent field as '', null or an empty list. Faults: VOLUME_ARGUMENT. */
+/** Protobuf decodes an absent field as '', null or an empty list. @throws VOLUME_ARGUMENT. */
 function checkRequiredFields(method: string, request: CsiRequest): void {
   for (const field of REQUIRED_FIELDS[method] ?? []) {
     const value = request[field];
     if (!value || (Array.isArray(value) && value.length === 0))
-      throw new Fault('VOLUME_ARGUMENT', `${method} requires the field ${field}`, 'never');
+      throw new KontikiError('VOLUME_ARGUMENT', `${method} requires the field ${field}`, 'never');
   }
 }
 
@@ -73,7 +73,7 @@ export async function serveCsi(volumes: VolumesProcess, directory: string): Prom
             checkRequiredFields(name, request as CsiRequest);
             return await call(request as CsiRequest, signal);
           } catch (error) {
-            const code = CODES[error instanceof Fault ? error.code : ''] ?? status.INTERNAL;
+            const code = CODES[error instanceof KontikiError ? error.code : ''] ?? status.INTERNAL;
             throw Object.assign(new Error(errorMessageOf(error)), { code });
           }
         },

@@ -1,5 +1,5 @@
 /** The kubelet's calls that mount and grow volumes. Each goes to the shared volumes, or to those that this node writes. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { PodFence } from '#src/volumes/fencing/pod-fence.ts';
 import type { SharedVolumes } from '../machine.ts';
@@ -57,7 +57,7 @@ export class VolumeMountCalls {
       if (this.#host.shares.has(id)) await this.#host.records.ask({ record: id });
       while ((this.#host.records.get(id)?.bytes ?? 0) < bytes) {
         if (this.#host.clock.monotonicMs() > until)
-          throw new Fault('VOLUME_SMALL', `the volume ${id} has not grown yet`, 'later');
+          throw new KontikiError('VOLUME_SMALL', `the volume ${id} has not grown yet`, 'later');
         await Promise.race([this.#host.records.nextRecord, pause(this.#host.clock, 1000)]);
       }
       const wanted = this.#host.records.get(id)!.bytes;

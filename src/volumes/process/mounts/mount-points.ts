@@ -4,7 +4,7 @@
  */
 import { lstat, mkdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { runVolumeCommand } from '../commands.ts';
 import { listMountPoints, unmount } from '../devices/device.ts';
 import { undefinedIfPathMissing } from '../folders.ts';
@@ -18,9 +18,10 @@ const UNMOUNT_AND_REMOVE = 'umount -l "$0" && rm -d "$0"';
 
 export const isMounted = (path: string): boolean => listMountPoints().some((point) => point.path === path);
 
-/** Bind-mounts a file system, or the device itself as a file. Faults: VOLUME_UNSTAGED. */
+/** Bind-mounts a file system, or the device itself as a file. @throws VOLUME_UNSTAGED. */
 export async function bind(source: string, path: string, how: { isReadOnly: boolean; isFile: boolean }): Promise<void> {
-  if (!how.isFile && !isMounted(source)) throw new Fault('VOLUME_UNSTAGED', `nothing is mounted at ${source}`, 'later');
+  if (!how.isFile && !isMounted(source))
+    throw new KontikiError('VOLUME_UNSTAGED', `nothing is mounted at ${source}`, 'later');
   if (isMounted(path)) return;
   await mkdir(dirname(path), { recursive: true, mode: 0o750 });
   if (how.isFile) await writeFile(path, '', { mode: 0o600 });
@@ -49,7 +50,7 @@ export async function seal(path: string, leftOver: string): Promise<string | und
       UNMOUNT_AND_REMOVE,
       path,
     ]).catch(() => unmount(path, '-l'));
-  if (isMounted(path)) throw new Fault('VOLUME_COMMAND', `${path} is still mounted`, 'later');
+  if (isMounted(path)) throw new KontikiError('VOLUME_COMMAND', `${path} is still mounted`, 'later');
   // The path is already blocked.
   if ((await undefinedIfPathMissing(lstat(path)))?.isFile() === true) return undefined;
   const kept = await removeBelow(path, leftOver);

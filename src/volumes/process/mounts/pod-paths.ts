@@ -1,6 +1,6 @@
 /** The paths at which Pods find their volumes: binds and unbinds them, and reports what goes wrong (mount-points.ts). */
 import { join } from 'node:path';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { StagedVolume } from './mounts.ts';
 import type { VolumeProcessServices } from '../services.ts';
 

@@ -1,5 +1,5 @@
 /** Stages and publishes the volumes that this node writes, and keeps the list of their mounts (mounts.ts) up to date. */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { PodFence } from '#src/volumes/fencing/pod-fence.ts';
 import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import type { StagedVolume } from './mounts.ts';
@@ -48,7 +48,7 @@ export class VolumeStaging {
       const staged = this.#host.devices.mounts.of(id);
       const served = this.#host.writers.served.get(id);
       if (staged === undefined || served?.device === undefined || served.volume.hasEnded)
-        throw new Fault('VOLUME_UNSTAGED', `the volume ${id} is not staged on this node`, 'later');
+        throw new KontikiError('VOLUME_UNSTAGED', `the volume ${id} is not staged on this node`, 'later');
       await this.#host.podPaths.bind(staged, served.device, path, isReadOnly);
       const others = staged.published.filter((other) => other.path !== path);
       await this.#host.devices.mounts.set({ ...staged, published: [...others, { path, isReadOnly }] });

@@ -1,5 +1,5 @@
 /** Divides a region into the extents that a reader of a snapshot gets, or that a sparse file stores. */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { VolumeFileHandle, VolumeFileWrite } from '#src/base/ports/volume-disk.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import {

@@ -6,7 +6,7 @@
  * independently.
  * Read next: received-regions.ts (the files).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { SnapshotReadOptions, VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -21,10 +21,10 @@ import { pathExists } from '../folders.ts';
 import { type IncomingVolumeSnapshot, type ReceivedHead, ReceivedSnapshotFolder } from './received-regions.ts';
 import {
   completeFromHolders,
-  damagedSnapshotFault,
+  damagedSnapshotError,
   type HeldRegionResult,
   intactExtentsOf,
-  missingSnapshotFault,
+  missingSnapshotError,
   readerExtentsOf,
   type SnapshotHolders,
   type SnapshotRegion,
@@ -107,7 +107,8 @@ export class ReceivedVolumeSnapshots {
 
   /**
    * Stores a snapshot. `contentSince` yields its pieces in order: all of them, or those that differ from the named
-   * older snapshot. Calls must not overlap. Faults: VOLUME_ROOM, VOLUME_CUT, and those of `contentSince`.
+   * older snapshot. Calls must not overlap.
+   * @throws VOLUME_ROOM, VOLUME_CUT, and those of `contentSince`.
    */
   async receive(
     snapshot: IncomingVolumeSnapshot,
@@ -220,7 +221,7 @@ export class ReceivedVolumeSnapshots {
     return { now, before };
   }
 
-  /** Yields the intact blocks of a region, for a node that repairs its own. Faults: VOLUME_CUT, VOLUME_DAMAGED. */
+  /** Yields the intact blocks of a region, for a node that repairs its own. @throws VOLUME_CUT, VOLUME_DAMAGED. */
   async *readRegion(name: string, region: number): AsyncGenerator<VolumeExtent, HeldRegionResult, void> {
     return yield* intactExtentsOf(await this.#inspect(this.#get(name), region), region);
   }
@@ -268,12 +269,12 @@ export class ReceivedVolumeSnapshots {
 
   #get(name: string): Received {
     const snapshot = this.#snapshots.get(name);
-    if (snapshot === undefined) throw missingSnapshotFault(name);
+    if (snapshot === undefined) throw missingSnapshotError(name);
     return snapshot;
   }
 
   async #change<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#isClosed) throw new Fault('VOLUME_CUT', 'the replica was closed', 'later');
+    if (this.#isClosed) throw new KontikiError('VOLUME_CUT', 'the replica was closed', 'later');
     const done = this.#changing.then(work);
     this.#changing = done.catch(() => undefined); // The caller gets the error.
     return await done;
@@ -293,18 +294,18 @@ export class ReceivedVolumeSnapshots {
    */
   #mustHave(snapshot: Received): void {
     if (this.#isClosed || this.#snapshots.get(snapshot.head.name) !== snapshot)
-      throw missingSnapshotFault(snapshot.head.name);
+      throw missingSnapshotError(snapshot.head.name);
   }
 
-  /** Reads a region that a new snapshot builds on. Faults: VOLUME_DAMAGED while its damaged blocks may still return. */
+  /** Reads a region that a new snapshot builds on. @throws VOLUME_DAMAGED while its damaged blocks may still return. */
   async #readForCopy(snapshot: Received, region: number): Promise<InspectedRegion> {
     const found = await this.#read(snapshot, region);
     if (found.isUncertain === true && found.states.some(isBlockDamaged))
-      throw damagedSnapshotFault(snapshot.head.name, region);
+      throw damagedSnapshotError(snapshot.head.name, region);
     return found;
   }
 
-  /** Returns a region of a snapshot. Damaged blocks are fetched from other nodes. Faults: VOLUME_CUT. */
+  /** Returns a region of a snapshot. Damaged blocks are fetched from other nodes. @throws VOLUME_CUT. */
   async #read(snapshot: Received, region: number): Promise<SnapshotRegion> {
     const { head, folder, damaged } = snapshot;
     const { holders, log } = this.#options;
@@ -338,7 +339,7 @@ export class ReceivedVolumeSnapshots {
       : emptyRegion();
     // The entire folder may have been deleted.
     if (found.states.some(isBlockDamaged) && !(await pathExists(this.#options.disk, folder.path)))
-      throw missingSnapshotFault(head.name);
+      throw missingSnapshotError(head.name);
     this.#mustHave(snapshot);
     return found;
   }
@@ -361,5 +362,9 @@ async function* byRegion(
 async function requireRoom(disk: VolumeDisk, folder: string): Promise<void> {
   const { freeBytes, totalBytes } = await disk.space(folder);
   if (freeBytes < Math.min(RESERVE_BYTES, totalBytes / 10))
-    throw new Fault('VOLUME_ROOM', `only ${Math.floor(freeBytes / 1024 ** 2)} MiB of the disk are free`, 'later');
+    throw new KontikiError(
+      'VOLUME_ROOM',
+      `only ${Math.floor(freeBytes / 1024 ** 2)} MiB of the disk are free`,
+      'later',
+    );
 }

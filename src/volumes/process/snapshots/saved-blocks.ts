@@ -10,7 +10,7 @@
  * need no lock and may be repeated.
  */
 import { join } from 'node:path';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { VolumeFileHandle, VolumeFileWrite } from '#src/base/ports/volume-disk.ts';
 import {
   BLOCK_STATE,
@@ -168,7 +168,8 @@ export class SavedBlocks {
       return (this.#runningSync = Promise.all(syncs).then(() => undefined));
     }));
     // Another caller's sync may have dropped these writes, and the next sync would still succeed.
-    if (this.#failedSyncs > failedSyncs) throw new Fault('VOLUME_FAILED', 'the disk has failed to sync it', 'later');
+    if (this.#failedSyncs > failedSyncs)
+      throw new KontikiError('VOLUME_FAILED', 'the disk has failed to sync it', 'later');
   }
 
   async close(): Promise<void> {

@@ -4,7 +4,7 @@
  * Read next: src/volumes/replication/snapshot-chain.ts, snapshot-heads.ts, saved-blocks.ts, copy-on-write.ts, snapshot-reader.ts.
  */
 import { join } from 'node:path';
-import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { mapAhead } from '#src/base/map-ahead.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { SnapshotReadOptions, VolumeExtent } from '#src/base/ports/volume-process.ts';
@@ -33,7 +33,7 @@ import {
 import {
   type HeldRegionResult,
   intactExtentsOf,
-  missingSnapshotFault,
+  missingSnapshotError,
   readerExtentsOf,
   type SnapshotHolders,
 } from './snapshot-healing.ts';
@@ -161,7 +161,7 @@ export class VolumeCopySnapshotFiles {
       folder,
     };
     if (this.#leftOver.has(folder))
-      throw new Fault('VOLUME_FAILED', 'an earlier attempt could not be deleted', 'later');
+      throw new KontikiError('VOLUME_FAILED', 'an earlier attempt could not be deleted', 'later');
     await this.#disk.makeFolder(folder);
     const snapshot = { ...head, saved: await SavedBlocks.open(this.#options.context, folder, false) };
     try {
@@ -216,7 +216,7 @@ export class VolumeCopySnapshotFiles {
   /**
    * Yields the content of a snapshot in order, without zeros. With `since`, yields only the differences from that older
    * snapshot, including zeros. `since` has the older snapshot's mark, and its name in case it is still stored here.
-   * Faults: VOLUME_CUT if the snapshot is not here, or is dropped meanwhile; VOLUME_DAMAGED.
+   * @throws VOLUME_CUT if the snapshot is not here, or is dropped meanwhile; VOLUME_DAMAGED.
    */
   async *read(
     name: string,
@@ -244,7 +244,7 @@ export class VolumeCopySnapshotFiles {
       yield* extents;
   }
 
-  /** Returns the digests of some regions of a snapshot, and of the content that `read` builds on. Faults: as `read`. */
+  /** Returns the digests of some regions of a snapshot, and of the content that `read` builds on. @throws as `read`. */
   async digests(
     name: string,
     since: { name: string; mark: number } | undefined,
@@ -276,7 +276,7 @@ export class VolumeCopySnapshotFiles {
     return manifest ?? (await this.#bookmark.manifestOf(mark, region));
   }
 
-  /** Yields the intact blocks of a snapshot's region, for a node that repairs its own. Faults: as `read`. */
+  /** Yields the intact blocks of a snapshot's region, for a node that repairs its own. @throws as `read`. */
   async *readRegion(name: string, region: number): AsyncGenerator<VolumeExtent, HeldRegionResult, void> {
     const snapshot = this.#chain.find(name);
     if (snapshot === undefined) return yield* this.received.readRegion(name, region);
@@ -331,7 +331,7 @@ export class VolumeCopySnapshotFiles {
   async #release(snapshot: StoredSnapshot): Promise<void> {
     try {
       await this.#bookmark.advanceTo(snapshot, async (region) => {
-        if (this.#isClosed) throw missingSnapshotFault(snapshot.name);
+        if (this.#isClosed) throw missingSnapshotError(snapshot.name);
         return await this.#reader.manifestOf(snapshot, region);
       });
     } catch (error) {

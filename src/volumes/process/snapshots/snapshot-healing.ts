@@ -1,5 +1,5 @@
 /** Completes a region of a snapshot with blocks from the other nodes that have it, and decides what counts as lost. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { SnapshotReadOptions, VolumeExtent } from '#src/base/ports/volume-process.ts';
 import {
   BLOCK_STATE,
@@ -38,15 +38,15 @@ export function unreadableRegion(): SnapshotRegion {
   return { ...region, states: region.states.fill(BLOCK_STATE.lost), isUncertain: true };
 }
 
-export const damagedSnapshotFault = (name: string, region: number): Fault =>
-  new Fault(
+export const damagedSnapshotError = (name: string, region: number): KontikiError =>
+  new KontikiError(
     'VOLUME_DAMAGED',
     `MiB ${region} of the snapshot ${name} is damaged, and no other node has provided it`,
     'later',
   );
 
-export const missingSnapshotFault = (name: string): Fault =>
-  new Fault('VOLUME_CUT', `there is no snapshot ${name} on this node`, 'elsewhere');
+export const missingSnapshotError = (name: string): KontikiError =>
+  new KontikiError('VOLUME_CUT', `there is no snapshot ${name} on this node`, 'elsewhere');
 
 /**
  * Replaces the damaged blocks of `found`, and compares its unverified blocks, with those of the other holders. Returns the
@@ -145,14 +145,15 @@ async function fetchRegion(
   return { ...held, isUncertain: false };
 }
 
-/** Yields the blocks of a region that are not damaged, for another holder. Faults: VOLUME_DAMAGED. */
+/** Yields the blocks of a region that are not damaged, for another holder. @throws VOLUME_DAMAGED. */
 export function* intactExtentsOf(found: SnapshotRegion, region: number): Generator<VolumeExtent, HeldRegionResult> {
   yield* extentsOf(found, region, (block) => !isBlockDamaged(found.states[block]));
-  if (found.isUncertain === true) throw new Fault('VOLUME_DAMAGED', `the disk cannot read MiB ${region}`, 'later');
+  if (found.isUncertain === true)
+    throw new KontikiError('VOLUME_DAMAGED', `the disk cannot read MiB ${region}`, 'later');
   return { checksums: encodeBlockChecksums(found).toBase64() };
 }
 
-/** Yields the wanted blocks of a region for a reader. Faults: VOLUME_DAMAGED, if the reader does not take them as lost. */
+/** Yields the wanted blocks of a region for a reader. @throws VOLUME_DAMAGED, if the reader does not take them as lost. */
 export function* readerExtentsOf(
   found: SnapshotRegion,
   { name, region, isWanted }: { name: string; region: number; isWanted: BlockFilter },
@@ -160,11 +161,11 @@ export function* readerExtentsOf(
 ): Generator<VolumeExtent> {
   const mayBeLost = reportsLost === true && (awaitsHolders !== true || found.isUncertain !== true);
   if (!mayBeLost && found.states.some((state, block) => isBlockDamaged(state) && isWanted(block)))
-    throw damagedSnapshotFault(name, region);
+    throw damagedSnapshotError(name, region);
   const isUnverified = (state: number, block: number): boolean => state === BLOCK_STATE.unverified && isWanted(block);
   if (requiresComparison === true && found.isUncertain === true && found.states.some(isUnverified)) {
     const what = `MiB ${region} of the snapshot ${name} has no trusted checksums`;
-    throw new Fault('VOLUME_DAMAGED', `${what}, and a node that could confirm it does not answer`, 'later');
+    throw new KontikiError('VOLUME_DAMAGED', `${what}, and a node that could confirm it does not answer`, 'later');
   }
   yield* extentsOf(found, region, isWanted);
 }

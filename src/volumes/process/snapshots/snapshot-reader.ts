@@ -2,7 +2,7 @@
  * Reads the snapshots that a copy has taken. A region that was not written since is read from the volume. Any other has a
  * manifest, and each of its blocks is wherever that hash is found: in the volume, or saved by this or a later snapshot.
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import {
   BLOCK_STATE,
   type BlockChecksums,
@@ -28,7 +28,7 @@ import { READ_GAP_BLOCKS, type StoredSnapshot } from './copy-on-write.ts';
 import { manifestOf } from './manifest-file.ts';
 import {
   completeFromHolders,
-  missingSnapshotFault,
+  missingSnapshotError,
   type SnapshotHolders,
   type SnapshotRegion,
   unreadableRegion,
@@ -123,12 +123,16 @@ export class SnapshotReader {
   ): Promise<{ place: Place; result: T }> {
     const { chain } = this.#options;
     for (;;) {
-      if (snapshot.isDropped) throw missingSnapshotFault(snapshot.name);
+      if (snapshot.isDropped) throw missingSnapshotError(snapshot.name);
       const { removals } = chain;
       const place = chain.placeOf(snapshot, region);
       const result = await read(place);
       if (this.#options.isClosed())
-        throw new Fault('VOLUME_CLOSED', `the replica with the snapshot ${snapshot.name} has been closed`, 'later');
+        throw new KontikiError(
+          'VOLUME_CLOSED',
+          `the replica with the snapshot ${snapshot.name} has been closed`,
+          'later',
+        );
       if (!snapshot.isDropped && chain.removals === removals && chain.placeOf(snapshot, region) === place)
         return { place, result };
     }

@@ -4,7 +4,7 @@
  * records it (src/volumes/records/lineage.ts).
  * Read next: received-snapshots.ts (the files).
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { SnapshotReadOptions, VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { type VolumeRecord, volumeSnapshotsToKeep } from '#src/volumes/record.ts';

@@ -5,7 +5,7 @@
  * of any of them is answered. A write that the Pod begins after another was answered then cannot be in one snapshot unless
  * that other is in its own: the answer came before the first cut. That is all that a power cut guarantees, too.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import type { VolumeRecord, VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import { requireRoomForSnapshot } from '#src/volumes/snapshot-limit.ts';
 import type { VolumesProcess } from '../process.ts';
@@ -15,8 +15,8 @@ import type { NewVolumeSnapshotInfo } from './snapshot-heads.ts';
 /** How long a Pod waits for its answers at most. A cut takes milliseconds, unless a copy has stopped answering. */
 const HOLD_MS_MAX = 15_000;
 
-export const lostVolumeSnapshotFault = (volume: string, name: string): Fault =>
-  new Fault(
+export const lostVolumeSnapshotError = (volume: string, name: string): KontikiError =>
+  new KontikiError(
     'VOLUME_CUT_LOST',
     `the snapshot ${name} of ${volume} is lost: no replica of the volume has it any more`,
     'never',
@@ -39,7 +39,11 @@ export async function takeSnapshotsHere(
     const known = records.map((record) => findSnapshotIn(record, name)!).filter(({ nodes }) => nodes !== undefined);
     if (known.length === volumes.length) return known;
     if (known.length > 0)
-      throw new Fault('VOLUME_CUT', `only some of the volumes have the snapshot ${name} from an earlier try`, 'later');
+      throw new KontikiError(
+        'VOLUME_CUT',
+        `only some of the volumes have the snapshot ${name} from an earlier try`,
+        'later',
+      );
     // Flushes first, so that little is left to flush while writes wait for the snapshot.
     await allOrFirstError(volumes.map((served) => process.syncFiles(served.id).then(() => served.flush())));
     const at = new Date(process.clock.wallMs()).toISOString();
@@ -74,7 +78,7 @@ async function announce(process: VolumesProcess, volume: string, name: string): 
     return { ...now, snapshots: [...now.snapshots, snapshot] };
   });
   // The snapshot is lost, and taking it again would reuse its name for different content.
-  if (findSnapshotIn(record, name)?.nodes?.length === 0) throw lostVolumeSnapshotFault(volume, name);
+  if (findSnapshotIn(record, name)?.nodes?.length === 0) throw lostVolumeSnapshotError(volume, name);
   return record;
 }
 
@@ -95,7 +99,7 @@ async function whileAnswersAreHeld<T>(
     const result = await work();
     if (!isLate) return result;
     const ids = volumes.map(({ id }) => id).join(', ');
-    throw new Fault('VOLUME_CUT', `${ids} could not be cut together within ${HOLD_MS_MAX / 1000} s`, 'later');
+    throw new KontikiError('VOLUME_CUT', `${ids} could not be cut together within ${HOLD_MS_MAX / 1000} s`, 'later');
   } finally {
     timer.cancel();
     release();
@@ -109,7 +113,8 @@ async function cut(
 ): Promise<VolumeSnapshotRecord> {
   const about: NewVolumeSnapshotInfo = { name: snapshot.id, revision };
   const { nodes, mark } = await served.snapshot(Buffer.from(JSON.stringify(about)));
-  if (nodes.length === 0) throw new Fault('VOLUME_CUT', `no replica of ${served.id} could keep the snapshot`, 'later');
+  if (nodes.length === 0)
+    throw new KontikiError('VOLUME_CUT', `no replica of ${served.id} could keep the snapshot`, 'later');
   return { ...snapshot, bytes, nodes, mark };
 }
 
@@ -117,7 +122,7 @@ async function commit(process: VolumesProcess, served: ServedVolume, made: Volum
   await process.records.change(served.id, (now) => {
     // A newer writer may have taken the snapshot again, and already reported success to its caller.
     if (now.generation !== served.generation)
-      throw new Fault('VOLUME_CUT', `another writer has the volume ${served.id} by now`, 'later');
+      throw new KontikiError('VOLUME_CUT', `another writer has the volume ${served.id} by now`, 'later');
     return { ...now, snapshots: [...otherSnapshotsIn(now, made.id), made] };
   });
 }

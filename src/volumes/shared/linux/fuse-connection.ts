@@ -1,7 +1,7 @@
 /** The Linux implementation of FuseConnection. Owns: the descriptor. */
 import { closeSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { loadPipeHandleClass } from '#src/volumes/process/devices/fuse.ts';
 import { SHARED_FUSE_REQUEST_BYTES_MAX } from '#src/volumes/shared/kernel.ts';
 import type { FuseConnection } from '#src/volumes/shared/ports.ts';

@@ -6,7 +6,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import { allocateDevices } from '#actors/scheduler/devices/allocate.ts';
 import { DeviceTracker, type SchedulerDeviceLists } from '#actors/scheduler/devices/devices.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { schedulerLab, type LabOptions } from '#test/support/scheduler-lab.ts';
 
 const refOf = (resource: string): ResourceRef => ({ group: 'resource.k8s.io', version: 'v1', resource });
@@ -300,7 +300,7 @@ test('devices stay reserved while the outcome of their allocation write is unkno
         if (!isReservation || !isFirst) return await client.batch(writes, options);
         isFirst = false;
         clock.after(5_000, () => void client.batch(writes, options));
-        throw new Fault('REPLICA_OUTCOME_UNKNOWN', 'planted', 'later');
+        throw new KontikiError('REPLICA_OUTCOME_UNKNOWN', 'planted', 'later');
       },
     }),
   });

@@ -59,7 +59,7 @@ export function failuresContract<Failure extends string>(declared: PortFailures<
     for (const failure of failures) {
       const proof: Proof = declared[side][failure];
       const code = codeOf(failure);
-      const name = sources === 'the system' || isSystemError(code) ? 'Error' : 'Fault';
+      const name = sources === 'the system' || isSystemError(code) ? 'Error' : 'KontikiError';
       const title = `${side} ${port}: ${failure.replace(' ', ' fails with ')}`;
       const fails =
         (provoke: Provoke) =>

@@ -2,7 +2,7 @@
  * A program that attempts the operations that fail only without privileges, and prints the fault codes. confined.ts
  * starts it as root in its own network namespace, whose loopback device has no address.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { newIdentity, realMachine } from './machines.ts';
 
@@ -29,6 +29,6 @@ const codes: Record<string, string> = {};
 for (const [name, attempt] of Object.entries(ATTEMPTS))
   codes[name] = await attempt().then(
     () => 'no failure',
-    (error: unknown) => (isFault(error) ? error.code : String(error)),
+    (error: unknown) => (isKontikiError(error) ? error.code : String(error)),
   );
 process.stdout.write(JSON.stringify(codes), () => process.exit(0));

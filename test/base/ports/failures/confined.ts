@@ -7,7 +7,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { isPrivilegedRoot } from '#test/support/privileges.ts';
 import type { Proof } from '../contracts/failures.ts';
 import type { Attempt } from './confined-process.ts';
@@ -19,7 +19,7 @@ export const confined = (attempt: Attempt): Proof => ({
   isPresent: isPrivilegedRoot,
   async provoke() {
     codes ??= tryAll();
-    throw new Fault((await codes)[attempt], `the confined process tried to ${attempt}`, 'never');
+    throw new KontikiError((await codes)[attempt], `the confined process tried to ${attempt}`, 'never');
   },
 });
 

@@ -4,7 +4,7 @@
  */
 import type { RaftConfig, RaftMutation } from '#src/consensus/raft/raft.ts';
 import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { Surroundings } from '../member.ts';
 import { formatNode } from './format.ts';
 import { Lab } from './lab.ts';

@@ -8,7 +8,7 @@ import {
   quorumIndex,
 } from '#src/consensus/raft/configuration.ts';
 import type { ConfigurationChange, RaftConfiguration } from '#src/consensus/raft/types.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { configurationOf } from '../core.ts';
 import { formatConfiguration } from './format.ts';
 import type { Interpreter } from './transcript.ts';

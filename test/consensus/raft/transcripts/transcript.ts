@@ -3,7 +3,7 @@
  * produce the same output. With KONTIKI_REWRITE=1 the actual output replaces the recorded one, and a person has to
  * review it.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 
 export interface Interpreter {
   run(line: string): string[];

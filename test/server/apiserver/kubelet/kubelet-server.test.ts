@@ -4,7 +4,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import { kubeletPermissionsFor } from '#src/server/apiserver/kubelet/access.ts';
 import { createKubeletServer, type KubeletServer } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import type { Http, HttpServeOptions } from '#src/base/ports/http.ts';
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { send, type FakeAnswer, type FakeRequest } from '#test/support/fake-exchange.ts';
 import { gateOf } from '#test/support/gate.ts';
@@ -23,8 +23,9 @@ async function kubeletLab(taken: number[] = [], foreign = ''): Promise<Lab> {
   const http = {
     serve(options: HttpServeOptions) {
       const [{ host, port } = { host: '', port: 0 }] = options.listen;
-      if (host === foreign) return Promise.reject(new Fault('HTTP_ADDRESS_UNAVAILABLE', `no ${host}`, 'never'));
-      if (taken.includes(port)) return Promise.reject(new Fault('HTTP_ADDRESS_IN_USE', `${port} is in use`, 'never'));
+      if (host === foreign) return Promise.reject(new KontikiError('HTTP_ADDRESS_UNAVAILABLE', `no ${host}`, 'never'));
+      if (taken.includes(port))
+        return Promise.reject(new KontikiError('HTTP_ADDRESS_IN_USE', `${port} is in use`, 'never'));
       served = options;
       return Promise.resolve({ ports: [port === 0 ? 40_000 : port], close: () => Promise.resolve() });
     },

@@ -6,7 +6,7 @@
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JournalCommits } from '#src/base/crash-states.ts';
-import { assert, errorMessageOf, isFault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import {
   type CrashStatesExperiment,
   type CrashStatesOptions,
@@ -78,7 +78,7 @@ export function withKeptStateFlags(experiment: ApplicationExperiment, flags: Par
   return { ...rest, faults: [], variants };
 }
 
-/** Faults: UsageError for a kept state or a stored run that cannot be read, CLI_CANNOT_WRITE. Any other failure gives a result that is not judged. */
+/** @throws UsageError for a kept state or a stored run that cannot be read, CLI_CANNOT_WRITE. Any other failure gives a result that is not judged. */
 export async function runCrashStates(
   setup: ApplicationSetup,
   options: CrashStatesRunOptions,
@@ -134,7 +134,7 @@ export async function runCrashStates(
   }
 }
 
-/** `lab run --state DIR --hold`. Returns the exit code. Faults: UsageError. */
+/** `lab run --state DIR --hold`. Returns the exit code. @throws UsageError. */
 export async function holdKeptState(given: {
   experiment: ApplicationExperiment;
   path: string;
@@ -189,7 +189,10 @@ async function inNewCluster(
     // The verdict stands if only the removal of the cluster has failed.
     if (played !== undefined) console.error(`! ${reason}`);
     return (
-      played ?? { ...createCrashStatesRun(), end: { reason, isMistake: isFault(error, RUN_END_CODES.experiment) } }
+      played ?? {
+        ...createCrashStatesRun(),
+        end: { reason, isMistake: isKontikiError(error, RUN_END_CODES.experiment) },
+      }
     );
   }
 }

@@ -7,7 +7,7 @@
  */
 import { hash } from 'node:crypto';
 import type { JournalCommits } from '#src/base/crash-states.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { joinCrashStatesRuns } from '#src/lab/application/crash-states/join-runs.ts';
 import type { BlockStore } from '#src/lab/application/crash-states/record.ts';
 import type { CrashFinding, CrashStatesRun, TestedState } from '#src/lab/application/crash-states/testbed.ts';
@@ -49,7 +49,7 @@ export class StoredRecords {
   #complete = 0;
   #failed = 0;
 
-  /** Returns undefined if no flag names a folder. Faults: UsageError, CLI_CANNOT_WRITE. */
+  /** Returns undefined if no flag names a folder. @throws UsageError, CLI_CANNOT_WRITE. */
   static open(flags: ParsedFlags, command: SpreadCommand): StoredRecords | undefined {
     const { experiment, source, seeds } = command;
     if (experiment.faults.length > 0)
@@ -70,7 +70,7 @@ export class StoredRecords {
     this.#included = new Set(keys.filter((key) => folders.includes(key)));
   }
 
-  /** Plays the records that the folder lacks, and returns all as one run. Faults: UsageError, CLI_CANNOT_WRITE. */
+  /** Plays the records that the folder lacks, and returns all as one run. @throws UsageError, CLI_CANNOT_WRITE. */
   async collect(
     { variant, seed, store }: { variant: string; seed: number; store: BlockStore },
     play: (commits: JournalCommits) => Promise<CrashStatesRun>,

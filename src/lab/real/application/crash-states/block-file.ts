@@ -4,7 +4,7 @@ import { closeSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DISK_BLOCK_BYTES } from '#src/base/crash-states.ts';
-import { assert, Fault } from '#src/base/fault.ts';
+import { assert, KontikiError } from '#src/base/errors.ts';
 import { type BlockId, type BlockStore, ZERO_BLOCK } from '#src/lab/application/crash-states/record.ts';
 
 /** 8 GiB. */
@@ -33,10 +33,10 @@ export class BlockFile implements BlockStore {
     if (known !== undefined) return known;
     const id = this.#ids.size;
     if (id === BLOCKS_MAX)
-      throw new Fault('LAB_CRASH_STATES', 'the record has reached 8 GiB; lower crashStates.writes', 'never');
+      throw new KontikiError('LAB_CRASH_STATES', 'the record has reached 8 GiB; lower crashStates.writes', 'never');
     const written = writeSync(this.#descriptor, bytes, 0, DISK_BLOCK_BYTES, id * DISK_BLOCK_BYTES);
     if (written < DISK_BLOCK_BYTES)
-      throw new Fault('LAB_CRASH_STATES', `${tmpdir()} has no room for the record; set TMPDIR`, 'never');
+      throw new KontikiError('LAB_CRASH_STATES', `${tmpdir()} has no room for the record; set TMPDIR`, 'never');
     this.#ids.set(digest, id);
     return id;
   }

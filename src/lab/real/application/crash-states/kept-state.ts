@@ -5,7 +5,7 @@
 import { closeSync, ftruncateSync, mkdirSync, openSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { DISK_BLOCK_BYTES } from '#src/base/crash-states.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import {
   booleanValidator,
   enumValidator,
@@ -94,10 +94,10 @@ function writeImage(
   return ranges;
 }
 
-/** Faults: UsageError. */
+/** @throws UsageError. */
 export const readKeptVariant = (folder: string): string => explained(folder, () => readStateFile(folder).variant);
 
-/** Faults: UsageError. */
+/** @throws UsageError. */
 export function readKeptState(folder: string, store: BlockStore): KeptCrashState {
   return explained(folder, () => {
     const { kind, moment, acknowledged, unwritten, hasZeroTail, claims } = readStateFile(folder);

@@ -11,7 +11,7 @@ import {
   type PodStartProgress,
   type TakenDiskEvents,
 } from '#src/base/crash-states.ts';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { CrashStatesExperiment } from '#src/lab/application/crash-states/crash-states.ts';
 import {
   type BlockStore,
@@ -21,7 +21,7 @@ import {
   ZERO_BLOCK,
 } from '#src/lab/application/crash-states/record.ts';
 import type { CrashTestbed } from '#src/lab/application/crash-states/testbed.ts';
-import { runEndFault } from '#src/lab/application/run-control.ts';
+import { runEndError } from '#src/lab/application/run-control.ts';
 import type { ApplicationTestbed } from '#src/lab/application/testbed.ts';
 import type { LabApiConnection } from '../../api-connection.ts';
 import { ClientShell } from '../client-shell.ts';
@@ -42,7 +42,7 @@ export interface CrashTestbedParts {
   signal: AbortSignal;
 }
 
-/** Starts a cluster with the application, runs `work`, and removes it all. Faults: those of `withApplicationTestbed`. */
+/** Starts a cluster with the application, runs `work`, and removes it all. @throws those of `withApplicationTestbed`. */
 export function withCrashTestbed<T>(
   setup: ApplicationSetup & Pick<CrashTestbedParts, 'experiment' | 'store'>,
   work: (testbed: CrashTestbed, kubeconfig: string) => Promise<T>,
@@ -108,7 +108,7 @@ export class ClusterCrashTestbed implements CrashTestbed {
     const names =
       (body as { spec?: { containers: { name: string }[] } }).spec?.containers.map(({ name }) => name) ?? [];
     if (!names.includes(container))
-      throw runEndFault(
+      throw runEndError(
         'experiment',
         `crashStates.container is '${container}'; ${opened.pods[0]} has ${names.join(', ')}`,
       );
@@ -207,9 +207,9 @@ export class ClusterCrashTestbed implements CrashTestbed {
       const answer = await api.open({ ...asked, signal: timeout.signal });
       const body = await json(answer);
       if (answer.statusCode === 200) return body as T;
-      throw runEndFault('nobody', (body as { message?: string }).message ?? `HTTP status ${answer.statusCode}`);
+      throw runEndError('nobody', (body as { message?: string }).message ?? `HTTP status ${answer.statusCode}`);
     } catch (error) {
-      throw signal.aborted ? runEndFault('nobody', 'the run was interrupted') : error;
+      throw signal.aborted ? runEndError('nobody', 'the run was interrupted') : error;
     } finally {
       clearTimeout(timer);
       signal.removeEventListener('abort', abort);

@@ -1,6 +1,6 @@
 /** Sends one request to a login service: to a Pod, over the same connections as any request, or to an outside host. */
 import type { ClientRequest, IncomingMessage } from 'node:http';
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { createEgressAgents, EgressRequestOptions, EgressRoute } from '#src/drivers/egress/egress.ts';
 import { tlsTrustOptions } from '#src/drivers/trust.ts';
 import { type HttpHeaderField, RESPONSE_HEAD_BYTES_MAX } from '#src/network/ingress/head.ts';

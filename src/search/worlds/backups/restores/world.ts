@@ -6,7 +6,7 @@
 import { isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import { NAMESPACES, NODES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { PlannedRestoreResponse, RestoreProgress } from '#src/backups/restore/restore-requests.ts';
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { pause } from '#src/base/loop.ts';
 import { enumValidator } from '#src/base/validators.ts';
@@ -232,7 +232,7 @@ class RestoreDay extends SynchronousSimRunner implements ModelTestedComponent<Ki
         if (result !== undefined) return result;
       }
     } catch (error) {
-      if (!isFault(error)) throw error;
+      if (!isKontikiError(error)) throw error;
       return errorMessageOf(error);
     }
   }

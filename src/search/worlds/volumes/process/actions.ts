@@ -2,7 +2,7 @@
  * The actions of users and administrators on volumes. An action is retried until it succeeds, so it completes once the
  * faults have ended.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { isBackupSnapshot } from '#src/volumes/record.ts';
 import { REPLICATED_TOPOLOGY_KEY, type CsiRequest } from '#src/volumes/process/mounts/csi-calls.ts';
@@ -227,7 +227,7 @@ export async function requestSimVolumeCopyChange(
   what: { add: string } | { remove: string },
 ): Promise<void> {
   await sim.controller.order(id, what).catch((error: unknown) => {
-    if (!isFault(error, 'VOLUME_COPIES')) sim.failed(error);
+    if (!isKontikiError(error, 'VOLUME_COPIES')) sim.failed(error);
   });
 }
 

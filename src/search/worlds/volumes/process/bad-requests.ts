@@ -2,7 +2,7 @@
  * Requests that must be rejected and must change nothing: from confused callers, and from an agent that exceeds its
  * permissions.
  */
-import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import type { CsiRequest } from '#src/volumes/process/mounts/csi-calls.ts';
 import { VolumeLinks } from '#src/volumes/process/links/links.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -20,7 +20,7 @@ export async function expectRejection(
 ): Promise<void> {
   const outcome = await work.then(
     () => 'success',
-    (error: unknown) => (isFault(error) ? error.code : errorMessageOf(error)),
+    (error: unknown) => (isKontikiError(error) ? error.code : errorMessageOf(error)),
   );
   sim.expectEqual(`the outcome of ${what}`, outcome, code);
 }

@@ -4,7 +4,7 @@
  * Read next: claim.ts (a volume in use), actions.ts and stories.ts (what happens), checks.ts (what must hold).
  */
 import { Backoff } from '#src/base/backoff.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { LogFields } from '#src/base/ports/log.ts';
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
@@ -221,12 +221,12 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
   /** Waits for a call with a random timeout. The call itself continues after the timeout. */
   async impatient<T>(call: Promise<T>): Promise<T> {
     const late = this.sleep(this.pick([30, 3000, 120_000])).then(() => {
-      throw new Fault('CSI_TIMEOUT', 'the call takes too long', 'later');
+      throw new KontikiError('CSI_TIMEOUT', 'the call takes too long', 'later');
     });
     return await Promise.race([call, late]);
   }
 
-  /** Handles a failed call. Only Faults and system errors may reach a caller; anything else is a bug. */
+  /** Handles a failed call. Only KontikiErrors and system errors may reach a caller; anything else is a bug. */
   failed(error: unknown): void {
     if (error instanceof Error && 'code' in error) this.logged('caller', error.message);
     else this.fail('mistake', (error instanceof Error && error.stack) || errorMessageOf(error));
@@ -256,7 +256,7 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
     const mustReach = async (): Promise<void> => {
       if (this.reaches(node)) return;
       await pause(clock, UNREACHABLE_MS);
-      throw new Fault('REPLICA_NO_LEADER', 'the cluster does not answer', 'later');
+      throw new KontikiError('REPLICA_NO_LEADER', 'the cluster does not answer', 'later');
     };
     return {
       mark: () => (mark = this.reaches(node) ? this.#markNow() : mark),
@@ -302,7 +302,7 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
           const results = committed.commit(transactions);
           this.trace?.(`records: ${JSON.stringify(this.records.local().records)}`);
           await delay();
-          if (this.prng.chance(this.lostAnswerChance)) throw new Fault('REPLICA_TIMEOUT', 'no answer', 'later');
+          if (this.prng.chance(this.lostAnswerChance)) throw new KontikiError('REPLICA_TIMEOUT', 'no answer', 'later');
           return results;
         },
       },
@@ -316,7 +316,7 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
           await delay();
           const room = this.reaches(name) ? this.#room(this.node(name)) : undefined;
           await pause(clock, room === undefined ? timeoutMs : this.network.delayMs());
-          if (room === undefined) throw new Fault('WIRE_TIMEOUT', `${name} does not answer`, 'later');
+          if (room === undefined) throw new KontikiError('WIRE_TIMEOUT', `${name} does not answer`, 'later');
           return room;
         },
       },

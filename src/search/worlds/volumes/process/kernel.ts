@@ -1,5 +1,5 @@
 /** FUSE, loop devices and mounts of a simulated machine. Its only file system has one superblock, in the first page. */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { SyncTarget } from '#src/volumes/process/devices/device.ts';
 import type { FuseFileRequestHandler } from '#src/volumes/process/devices/fuse.ts';
@@ -165,7 +165,7 @@ export interface SimVolumeKernelEvents {
   exposed(path: string): void;
 }
 
-const failure = (what: string): Fault => new Fault('VOLUME_COMMAND', `${what} failed`, 'later');
+const failure = (what: string): KontikiError => new KontikiError('VOLUME_COMMAND', `${what} failed`, 'later');
 
 /** The kernel state of a simulated machine, which lasts from one boot to the next. */
 export class SimVolumeKernel {
@@ -267,7 +267,7 @@ export class SimVolumeKernel {
         await run();
         const device = deviceOf(loop);
         device.bytes = device.file?.bytes ?? 0;
-        if (device.bytes < bytes) throw new Fault('VOLUME_SMALL', `${loop} has not grown`, 'later');
+        if (device.bytes < bytes) throw new KontikiError('VOLUME_SMALL', `${loop} has not grown`, 'later');
       },
       trim: async (path) => {
         await run();
@@ -298,7 +298,7 @@ export class SimVolumeKernel {
       bind: async (source, path, { isFile, isReadOnly }) => {
         await run();
         const device = isFile ? deviceOf(source) : this.mounts.get(source)?.device;
-        if (device === undefined) throw new Fault('VOLUME_UNSTAGED', `nothing is mounted at ${source}`, 'later');
+        if (device === undefined) throw new KontikiError('VOLUME_UNSTAGED', `nothing is mounted at ${source}`, 'later');
         if (!this.mounts.has(path)) this.mounts.set(path, { device, isForPod: true, isReadOnly });
       },
       seal: unmount,

@@ -1,5 +1,5 @@
 /** The network between simulated volume processes and their nodes, behind the VolumeNetwork port. */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import {
   VOLUME_EXTENT_BYTES_MAX,
@@ -173,12 +173,12 @@ export class SimVolumeNetwork {
     return this.#exchange(life, entry?.life, () => entry!.answerer!(), asked, given);
   }
 
-  /** Runs work in another process. Faults: VOLUME_LINK if that process ends or cannot be reached, and those of the work. */
+  /** Runs work in another process. @throws VOLUME_LINK if that process ends or cannot be reached, and those of the work. */
   call<T>(from: SimProcessIncarnation, to: SimProcessIncarnation | undefined, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const lose = (isSilent: boolean): void =>
         from.clock.outside(isSilent ? CONNECT_MS : this.delayMs(), () =>
-          reject(new Fault('VOLUME_LINK', 'the connection has ended', 'later')),
+          reject(new KontikiError('VOLUME_LINK', 'the connection has ended', 'later')),
         );
       if (to === undefined || to.isOver) return lose(false);
       if (this.isCut(from.node, to.node)) return lose(true);
@@ -213,7 +213,7 @@ export class SimVolumeNetwork {
     const step = async (): Promise<IteratorResult<VolumeExtent, unknown>> => {
       pieces ??= answerer()(cloneViaJson(asked), received());
       return await pieces.next().catch((error: unknown) => {
-        throw error instanceof Fault ? error : new Fault('VOLUME_FAILED', errorMessageOf(error), 'later');
+        throw error instanceof KontikiError ? error : new KontikiError('VOLUME_FAILED', errorMessageOf(error), 'later');
       });
     };
     try {
@@ -221,7 +221,8 @@ export class SimVolumeNetwork {
         const next = await this.call(from, to, step);
         if (next.done === true) return cloneViaJson(next.value);
         const { length } = next.value.bytes;
-        if (length > VOLUME_EXTENT_BYTES_MAX) throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes`, 'never');
+        if (length > VOLUME_EXTENT_BYTES_MAX)
+          throw new KontikiError('VOLUME_FRAME', `a piece has ${length} bytes`, 'never');
         if (to?.node !== from.node) await pause(from.clock, this.transmit(to!.node, length));
         yield { ...next.value, bytes: Buffer.from(next.value.bytes) };
       }

@@ -1,5 +1,5 @@
 /** A simulated machine with a real volume process, and the real client by which its node starts that process and speaks to it. */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { LogFields } from '#src/base/ports/log.ts';
 import type { VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
@@ -195,7 +195,7 @@ export class SimVolumeMachine {
         let hasStarted = false;
         for (let waitedMs = 0; socket === undefined; socket = dial(), waitedMs += POLL_MS) {
           if (waitedMs > START_MS || (hasStarted && this.#lives.size === 0))
-            throw new Fault('VOLUME_PROCESS', 'the process for volumes does not answer', 'later');
+            throw new KontikiError('VOLUME_PROCESS', 'the process for volumes does not answer', 'later');
           if (this.#lives.size === 0) {
             this.#run(this.#spawn());
             hasStarted = true;
@@ -280,7 +280,7 @@ export class SimVolumeMachine {
     for (const { descriptor } of held) this.kernel.give(life, descriptor);
     try {
       await pause(from.clock, 100 + this.#prng.below(400));
-      if (this.isReleaseBroken) throw new Fault('VOLUME_SUCCESSOR', 'the new program does not start', 'later');
+      if (this.isReleaseBroken) throw new KontikiError('VOLUME_SUCCESSOR', 'the new program does not start', 'later');
       await volumes.letGo({ renewsPodLeases: true });
     } catch (error) {
       cancel();

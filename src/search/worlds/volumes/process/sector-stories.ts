@@ -2,7 +2,7 @@
  * Scenarios in which a disk damages one sector or one whole file of a copy, whichever that is, and in which a block is lost
  * on all copies. The files come from the folder's listing, so a new kind of file is covered without a change here.
  */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { isBackupSnapshot } from '#src/volumes/record.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import {
@@ -169,7 +169,7 @@ export async function lostPagesOf(sim: VolumeProcessSim, { id, ledger }: SimVolu
       const lost: number[] = [];
       for (const page of ledger.pages.toSorted((a, b) => a - b)) {
         const data = await volume.read(page * SIM_DISK_PAGE_BYTES, SIM_DISK_PAGE_BYTES).catch((error: unknown) => {
-          if (volume.hasEnded || !isFault(error, 'VOLUME_FAILED')) throw error;
+          if (volume.hasEnded || !isKontikiError(error, 'VOLUME_FAILED')) throw error;
         });
         if (data === undefined) lost.push(page);
         else if (!ledger.possible(page).includes(writeIdOfPageBytes(page, data)))

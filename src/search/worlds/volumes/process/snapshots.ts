@@ -1,5 +1,5 @@
 /** Reads snapshots as backups do, and checks that each keeps the content that it had at first. */
-import { isFault } from '#src/base/fault.ts';
+import { isKontikiError } from '#src/base/errors.ts';
 import { isBackupSnapshot } from '#src/volumes/record.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';
@@ -16,11 +16,11 @@ interface Reading {
   reportsLost?: true;
 }
 
-/** Reads a snapshot and checks its content. Returns its lost pages. Faults: those of the read. */
+/** Reads a snapshot and checks its content. Returns its lost pages. @throws those of the read. */
 export async function readAndCheckVolumeSnapshot(sim: VolumeProcessSim, reading: Reading): Promise<number[]> {
   return await readAndCheck(sim, reading).catch(async (error: unknown) => {
     // A backup reads the whole snapshot then, too.
-    if (!isFault(error, 'VOLUME_CUT_BASE')) throw error;
+    if (!isKontikiError(error, 'VOLUME_CUT_BASE')) throw error;
     return await readAndCheck(sim, { ...reading, since: undefined });
   });
 }

@@ -2,7 +2,7 @@
  * A node with a shared volume: the real `SharedVolumeManager` and `SharedVolumeGrower` of its volume process on a simulated machine, and its kubelet's
  * calls. The replicated volume below is a model: one writer at a time, and only its syncs are durable (ext4.ts).
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { StagedVolume } from '#src/volumes/process/mounts/mounts.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -240,7 +240,7 @@ export class SimSharedVolumeNode {
 
   async #askCluster(clock: SimNodeClock): Promise<void> {
     await pause(clock, this.#sim.hasCluster(this.name) ? 1 + this.#prng.below(8) : ASK_MS);
-    if (!this.#sim.hasCluster(this.name)) throw new Fault('VOLUME_LATE', 'the cluster does not answer', 'later');
+    if (!this.#sim.hasCluster(this.name)) throw new KontikiError('VOLUME_LATE', 'the cluster does not answer', 'later');
   }
 
   async #stageDisk(clock: SimNodeClock): Promise<void> {
@@ -342,7 +342,7 @@ export class SimSharedVolumeNode {
       },
       unmountUnused: async () => {
         await pause(clock, 5);
-        if (sim.isDiskBusy) throw new Fault('VOLUME_COMMAND', 'umount failed: target is busy', 'later');
+        if (sim.isDiskBusy) throw new KontikiError('VOLUME_COMMAND', 'umount failed: target is busy', 'later');
         if (this.disk?.canSync === true && !this.disk.isCutOff()) this.disk.beginSync(() => true)();
         this.#isDiskMounted = false;
       },
@@ -351,7 +351,8 @@ export class SimSharedVolumeNode {
         const complete = disk?.beginSync(() => true);
         await pause(clock, pickRandomValue(this.#prng, MOUNT_MS));
         while (disk?.isCutOff() === true && !disk.hasFailed) await pause(clock, 500);
-        if (disk?.canSync === false) throw new Fault('VOLUME_COMMAND', 'sync failed: Input/output error', 'later');
+        if (disk?.canSync === false)
+          throw new KontikiError('VOLUME_COMMAND', 'sync failed: Input/output error', 'later');
         complete?.();
       },
       startHome: (settings) => {

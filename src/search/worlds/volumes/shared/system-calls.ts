@@ -2,7 +2,7 @@
  * The simulated file system port of a file server: the descriptors and system calls of one process on a mount of
  * ext4.ts.
  */
-import { assert } from '#src/base/fault.ts';
+import { assert } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { ErrnoError, type FileSystemSpace, type SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import { FUSE_ROOT_ID, readFuseName, SHARED_VOLUME_ERRNO } from '#src/volumes/shared/protocol.ts';

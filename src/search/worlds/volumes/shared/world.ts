@@ -5,7 +5,7 @@
  * Read next: node.ts (a machine), kernel.ts, program.ts and workload.ts (the load), the three checkers, faults.ts,
  * search.ts.
  */
-import { Fault } from '#src/base/fault.ts';
+import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from '#src/volumes/shared/limits.ts';
@@ -183,7 +183,7 @@ export class SharedVolumeSim extends SynchronousSimRunner {
   takeOver(node: SimSharedVolumeNode): Ext4Mount {
     const before = this.nodes.get(this.record.writer ?? '');
     if (before !== node && before?.isServing === true)
-      throw new Fault('VOLUME_CHANGE', `the files of the volume are served by ${before.name}`, 'later');
+      throw new KontikiError('VOLUME_CHANGE', `the files of the volume are served by ${before.name}`, 'later');
     this.locks.noteAbsences();
     this.record = { ...this.record, writer: node.name, generation: this.record.generation + 1 };
     this.log(`${node.name} is the writer of generation ${this.record.generation}`);
@@ -252,7 +252,7 @@ export class SharedVolumeSim extends SynchronousSimRunner {
           this.#addWorkers(node.client!);
         });
       } catch (error) {
-        if (!(error instanceof Fault)) throw error;
+        if (!(error instanceof KontikiError)) throw error;
         await pause(clock, STAGE_RETRY_MS);
       }
     }

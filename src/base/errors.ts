@@ -2,27 +2,27 @@
  * The base class of expected failures: bad input, a full disk, a peer that is down. Any other exception is a bug.
  * Code that handles a failure compares `code`. The message is for people, and may change in any release.
  */
-export class Fault extends Error {
-  override readonly name = 'Fault';
+export class KontikiError extends Error {
+  override readonly name = 'KontikiError';
   readonly code: string;
   /** What the caller should do: give up, try again later, or ask another node. */
   readonly retry: 'never' | 'later' | 'elsewhere';
 
-  constructor(code: string, message: string, retry: Fault['retry'], cause?: unknown) {
+  constructor(code: string, message: string, retry: KontikiError['retry'], cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
     this.code = code;
     this.retry = retry;
   }
 }
 
-/** Returns true if `error` is a Fault, optionally one with this code. */
-export function isFault(error: unknown, code?: string): error is Fault {
-  return error instanceof Fault && (code === undefined || error.code === code);
+/** Returns true if `error` is a KontikiError, optionally one with this code. */
+export function isKontikiError(error: unknown, code?: string): error is KontikiError {
+  return error instanceof KontikiError && (code === undefined || error.code === code);
 }
 
-/** The code of the system or TLS error that caused a fault, such as `ECONNREFUSED`; '' if there is none. */
+/** The code of the system or TLS error that caused this one, such as `ECONNREFUSED`; '' if there is none. */
 export function causeCodeOf(error: unknown): string {
-  const code = isFault(error) ? (error.cause as { code?: unknown } | undefined)?.code : undefined;
+  const code = isKontikiError(error) ? (error.cause as { code?: unknown } | undefined)?.code : undefined;
   return typeof code === 'string' ? code : '';
 }
 
@@ -35,7 +35,7 @@ export function errorMessageOf(error: unknown): string {
 
 /**
  * Thrown when an assertion detects a bug. Assertions stay on in production, because stopping is better than diverging.
- * Bad input and network failures are not asserted; they are Faults.
+ * Bad input and network failures are not asserted; they are KontikiErrors.
  */
 export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure';

@@ -1,8 +1,8 @@
-/** Faults of HTTP requests, with the fields that callers decide by. */
-import { errorMessageOf, Fault } from './fault.ts';
+/** Errors of HTTP requests, with the fields that callers decide by. */
+import { errorMessageOf, KontikiError } from './errors.ts';
 
 /** A request that could not be completed. Its message begins with the URL. */
-export class HttpRequestFault extends Fault {
+export class HttpRequestError extends KontikiError {
   /** The message without the URL. */
   readonly detail: string;
 
@@ -13,23 +13,23 @@ export class HttpRequestFault extends Fault {
 }
 
 /** The server responded with an error status. */
-export class HttpStatusFault extends Fault {
+export class HttpStatusError extends KontikiError {
   readonly status: number;
 
-  constructor(status: number, ...fault: ConstructorParameters<typeof Fault>) {
+  constructor(status: number, ...fault: ConstructorParameters<typeof KontikiError>) {
     super(...fault);
     this.status = status;
   }
 }
 
 export const hasHttpStatus = (error: unknown, ...statuses: number[]): boolean =>
-  error instanceof HttpStatusFault && statuses.includes(error.status);
+  error instanceof HttpStatusError && statuses.includes(error.status);
 
 /**
  * Returns why a request failed, for a caller that names the server itself. Node's advice about its own command line is
  * left out.
  */
 export function requestFailureReason(error: unknown): string {
-  if (error instanceof HttpRequestFault) return error.detail;
+  if (error instanceof HttpRequestError) return error.detail;
   return errorMessageOf(error).replace(/; if the root CA is installed locally[^)]*/, '');
 }
