@@ -138,7 +138,7 @@ const MAY_IMPORT = {
     'node:*',
   ],
   // Clusters on this machine, seen from outside their processes. The commands and the laboratory both use it.
-  local: ['base', 'consensus', 'health', 'node', 'drivers', 'host', 'pkg:yaml', 'node:*'],
+  local: ['base', 'consensus', 'health', 'node', 'drivers', 'host', 'index.cjs', 'pkg:yaml', 'node:*'],
   sim: [
     'base',
     'api',

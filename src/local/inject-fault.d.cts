@@ -1,5 +1,5 @@
 /** The types of inject-fault.cjs. */
-import type { Cluster, InjectedFault } from '../index.cjs';
+import type { Cluster, InjectedFault } from '#src/index.cjs';
 
 /**
  * `fault` is checked by the node (src/base/fault-request.ts). Rejects with an Error that has the `code` of the refusal.

@@ -1,5 +1,5 @@
 /** The types of launch.cjs, and its messages: one line of JSON each, on the standard input and output of `kontiki test-cluster`. */
-import type { Cluster } from '../index.cjs';
+import type { Cluster } from '#src/index.cjs';
 
 export type Request =
   /** `options` are not checked yet. */

@@ -67,10 +67,12 @@ export class ProcessWork {
       this.queuedRequests += by;
     };
     count(1);
-    queue.takeRequest(costMs, () => {
+    const deliver = (): void => {
       count(-1);
       begin();
-    });
+    };
+    if (this.#costs.isLifo === true) queue.stackRequest(costMs, deliver);
+    else queue.takeRequest(costMs, deliver);
   }
 
   /**
@@ -124,6 +126,9 @@ class ProcessQueue {
   #waiting: WorkItem[] = [];
   /** The requests that earlier turns have left, oldest first. */
   readonly #backlog: WorkItem[] = [];
+  /** With LIFO: the requests that wait, and those that the process has taken up. */
+  readonly #stack: WorkItem[] = [];
+  readonly #popped = { count: 0, ms: 0 };
   requests = 0;
   #longRequests = 0;
   #isInTurn = false;
@@ -162,6 +167,29 @@ class ProcessQueue {
     if (costMs >= LONG_REQUEST_MS || this.#longRequests > 0) return this.#takeInSlices(costMs, deliver);
     this.#freeMs = Math.max(this.#freeMs, this.#slicesEndMs);
     this.take(costMs, deliver, true);
+  }
+
+  /** Holds a request back until the process is free for it, so that newer ones can pass it. */
+  stackRequest(costMs: number, deliver: () => void): void {
+    this.#stack.push({ costMs, deliver, isRequest: true });
+    this.#popRequests();
+  }
+
+  /** A long request is worked on alone, and short ones share a turn. */
+  #popRequests(): void {
+    for (let next = this.#stack.at(-1); next !== undefined; next = this.#stack.at(-1)) {
+      const { costMs, deliver } = next;
+      if (this.#popped.count > 0 && this.#popped.ms + costMs > LONG_REQUEST_MS) return;
+      this.#stack.pop();
+      this.#popped.count += 1;
+      this.#popped.ms += costMs;
+      this.takeRequest(costMs, () => {
+        this.#popped.count -= 1;
+        this.#popped.ms -= costMs;
+        deliver();
+        this.#popRequests();
+      });
+    }
   }
 
   #takeInSlices(costMs: number, deliver: () => void): void {

@@ -16,6 +16,8 @@ export interface WorkCosts {
   turnMs?: number;
   /** The most requests that a member holds. It refuses further ones at once, which costs nothing. */
   queueMax?: number;
+  /** A member takes its newest waiting request first. */
+  isLifo?: true;
 }
 
 /**
@@ -24,7 +26,7 @@ export interface WorkCosts {
  *
  * Without `turnMs`, a fit puts the cost of small batches into `messageMs`, and so overstates what each further member costs.
  */
-export const FITTED_WORK_COSTS: Required<Omit<WorkCosts, 'queueMax'>> = {
+export const FITTED_WORK_COSTS: Required<Omit<WorkCosts, 'queueMax' | 'isLifo'>> = {
   messageMs: 0.07,
   kilobyteMs: 0.03,
   requestMs: 0.9,

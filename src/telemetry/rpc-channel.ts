@@ -14,7 +14,7 @@ export type TelemetryRpcMessage =
   | { type: 'answer'; id: number; answer: unknown }
   | { type: 'fault'; id: number; code: string; message: string; retry: KontikiError['retry'] };
 
-/** Handles one request. A Fault that it throws is passed to the requesting side. */
+/** Handles one request. A KontikiError that it throws is passed to the requesting side. */
 export type TelemetryRpcHandler = (body: unknown) => unknown;
 export type TelemetryRpcHandlers = Readonly<Record<string, TelemetryRpcHandler>>;
 

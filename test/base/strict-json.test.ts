@@ -20,7 +20,7 @@ test('parseStrictJson returns the same value as JSON.parse', (t) => {
   );
 });
 
-test('parseStrictJson parses random text or throws a Fault, and rejects everything that JSON.parse rejects', (t) => {
+test('parseStrictJson parses random text or throws a KontikiError, and rejects everything that JSON.parse rejects', (t) => {
   fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(...'{}[]":,0123e.-+ntrfalsu\\ \n\t\u0001é'.split('')) }), (text) => {
       let parsed = true;

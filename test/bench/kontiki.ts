@@ -65,6 +65,12 @@ interface KontikiOptions {
   environment?: Record<string, string> | undefined;
 }
 
+/** A node must restart with the program and the V8 flags of its own checkout. Up to 0.9.0 the module was in src/cli. */
+function importProcessesOf(checkout: string): Promise<{ spawnServer: typeof spawnServer }> {
+  const home = existsSync(join(checkout, 'src/local')) ? 'src/local' : 'src/cli/local';
+  return import(pathToFileURL(join(checkout, home, 'processes.ts')).href);
+}
+
 export async function startKontiki(
   directory: string,
   port: number,
@@ -76,12 +82,7 @@ export async function startKontiki(
       env: { ...process.env, ...environment },
       maxBuffer: 1 << 26,
     });
-  // A node must restart with the program and the V8 flags of its own checkout.
-  // Up to 0.9.0 the module was in src/cli.
-  const home = existsSync(join(checkout, 'src/local')) ? 'src/local' : 'src/cli/local';
-  const processes = (await import(pathToFileURL(join(checkout, home, 'processes.ts')).href)) as {
-    spawnServer: typeof spawnServer;
-  };
+  const processes = await importProcessesOf(checkout);
   await run('up', '--detach', '--port', String(port), '--nodes', String(nodes), '--runtime', 'process', ...flags);
   const layout = clusterFileLayoutOf(directory);
   const shape = readLocalTopology(layout);

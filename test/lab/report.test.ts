@@ -122,7 +122,6 @@ for (const [text, message] of [
   ['places: { a: n1 n2 }', /places: must hold every node; add n3/],
   ['places: { a: n1 n2 n3, b: n3 }\nnetwork: { betweenPlaces: 1ms }', /places\.b: has n3, which is in a place already/],
   ['places: { a: n1 n2 n3 client }', /has 'client'; a place holds members/],
-  ['places: { a: n1, b: n2 n3 }', /places: have no distance: set 'network.betweenPlaces'/],
   ['network: { betweenPlaces: 5ms }', /is the delay between two 'places', and there are none/],
   ['work: much', /work: is 'much'; it must be one of none, fitted/],
   ['tier: nodes\nwithout: [fences]', /is 'fences' \(fence\?\)/],

@@ -70,7 +70,7 @@ export interface Peers {
   /** Open a flow-controlled byte stream over the bulk link. @throws WIRE_UNREACHABLE, WIRE_REFUSED, WIRE_OVERLOADED, WIRE_LOST. */
   openStream(to: NodeName, method: string, header: unknown): Promise<ByteStream>;
   /**
-   * Registers a stream handler, which then owns the stream. A Fault that it throws rejects the stream and is passed to
+   * Registers a stream handler, which then owns the stream. A KontikiError that it throws rejects the stream and is passed to
    * the opener.
    */
   onStream(method: string, handle: (from: NodeName, header: unknown, stream: ByteStream) => Promise<void>): void;

@@ -73,6 +73,8 @@ interface Options {
   getPreferredAllocationAvailable?: boolean;
 }
 
+const refusal = (why: string): KontikiError => new KontikiError('KUBELET_PLUGIN', why, 'never');
+
 export function createDevicePluginRegistry(options: {
   plugins: Plugins;
   clock: Clock;
@@ -97,11 +99,7 @@ export function createDevicePluginRegistry(options: {
   const take = (name: string, plugin: PluginInfo, given: Options | null): void => {
     const before = resources.get(name);
     if (before === undefined && resources.size >= RESOURCES_MAX)
-      throw new KontikiError(
-        'KUBELET_PLUGIN',
-        `${RESOURCES_MAX} resources of plug-ins are the limit of a node`,
-        'never',
-      );
+      throw refusal(`${RESOURCES_MAX} resources of plug-ins are the limit of a node`);
     before?.end();
     before?.timer?.cancel();
     const resource: Kept = {
@@ -137,7 +135,7 @@ export function createDevicePluginRegistry(options: {
       const why = objectionTo(request as Registration);
       if (why !== undefined) {
         log.warn('refused the registration of a device plug-in', { resource: name, error: why }, REFUSED);
-        throw new KontikiError('KUBELET_PLUGIN', why, 'never');
+        throw refusal(why);
       }
       const path = plugins.folder.hostPath(`device-plugins/${endpoint}`);
       take(name, { type: 'DevicePlugin', name, endpoint: path, versions: [version] }, given);
@@ -145,17 +143,8 @@ export function createDevicePluginRegistry(options: {
     },
     async registerFound(plugin) {
       if (!plugin.versions.includes(VERSION))
-        throw new KontikiError(
-          'KUBELET_PLUGIN',
-          `${VERSION} is spoken here, not ${plugin.versions.join(', ')}`,
-          'never',
-        );
-      if (!RESOURCE.test(plugin.name))
-        throw new KontikiError(
-          'KUBELET_PLUGIN',
-          `"${plugin.name}" is no name of the form vendor.example/device`,
-          'never',
-        );
+        throw refusal(`${VERSION} is spoken here, not ${plugin.versions.join(', ')}`);
+      if (!RESOURCE.test(plugin.name)) throw refusal(`"${plugin.name}" is no name of the form vendor.example/device`);
       const given = await plugins.call(plugin, `${DEVICE_PLUGIN_SERVICE}/GetDevicePluginOptions`, {}, 10_000);
       take(plugin.name, plugin, given);
     },

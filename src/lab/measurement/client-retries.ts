@@ -14,7 +14,7 @@ const SAVED_RETRIES_MAX = 10;
 export interface RequestTry {
   /** The number of members that it skips. */
   firstTurn: number;
-  /** Set for an impatient client, whose try also ends when a member says that it is overloaded. */
+  /** Set for an impatient client, whose try also ends when a member says that it is overloaded, or all are down. */
   timeoutMs?: number;
 }
 

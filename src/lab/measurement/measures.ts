@@ -154,11 +154,15 @@ export const EXPERIMENT_MEASURES: Readonly<Record<string, MeasureDefinition>> = 
     meaning: 'from the moment at which Pods are missing until all run again, each time',
     total: 'missingPodSeconds',
   },
-  lostPods: { label: 'Missing Pods per run', unit: '', meaning: 'Pods that were missing, all times together' },
+  lostPods: {
+    label: 'Missing Pods per run',
+    unit: '',
+    meaning: "those of 'pods' that were missing, all times together",
+  },
   mostLostPods: {
     label: 'Most Pods missing at once',
     unit: '',
-    meaning: 'the most Pods that were missing at one time',
+    meaning: "the most of 'pods' that were missing at one time; a story has fewestReadyPods",
   },
   missingPodSeconds: {
     label: 'Total downtime of Pods',
@@ -201,6 +205,16 @@ export const EXPERIMENT_MEASURES: Readonly<Record<string, MeasureDefinition>> = 
     unit: 'ms',
     meaning: "from a change in 'story' until the client sees a Pod ready that was created since, for each Pod",
   },
+  fewestReadyPods: {
+    label: 'Fewest ready Pods',
+    unit: '',
+    meaning: "the fewest Pods of 'story' and its 'setup' that the client saw ready at one time",
+  },
+  mostPods: {
+    label: 'Most Pods at once',
+    unit: '',
+    meaning: "the most Pods of 'story' and its 'setup' at one time that were neither terminating nor finished",
+  },
   unfinishedSteps: {
     label: 'Unfinished steps per run',
     unit: '',
@@ -240,7 +254,7 @@ export const EXPERIMENT_MEASURES: Readonly<Record<string, MeasureDefinition>> = 
   excessPods: {
     label: 'Most Pods beyond the limit',
     unit: '',
-    meaning: 'the most stored Pods at one time beyond the replicas and the surge that the Deployment allows',
+    meaning: "the most stored Pods at one time beyond the replicas and the surge of 'pods'; a story has mostPods",
   },
   refusedCreates: {
     label: 'Refused creates per run',
@@ -351,7 +365,9 @@ export const MEASURE_NEEDS: Readonly<Record<string, string>> = Object.fromEntrie
     "'pods' in 'tier: nodes' or 'tier: federation', in the simulator",
     'lostPods mostLostPods missingPodSeconds doubledPods',
   ),
-  ...needing("'pods' in 'tier: nodes', in the simulator", 'freeNodes createdPods excessPods'),
+  ...needing("'pods' in 'tier: nodes', in the simulator", 'freeNodes excessPods'),
+  ...needing("'pods' in 'tier: nodes' of the simulator, or a 'story'", 'createdPods'),
+  ...needing("a 'story'", 'fewestReadyPods mostPods'),
   ...needing("'pods.rollouts' in 'tier: nodes'", 'rolloutMs unfinishedRollouts'),
   ...needing("'pods.starts' in 'tier: nodes'", 'podStartMs unfinishedStarts'),
   ...needing(

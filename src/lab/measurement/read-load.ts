@@ -24,7 +24,7 @@ import { EXPERIMENT_RUN_REQUESTS_MAX, ratePeriodsOf } from './requests.ts';
 const WAITING_CLIENTS_MAX = 1000;
 const GROUPS_MAX = 32;
 const RATE_BOUNDS = { min: 0, max: 100_000 };
-const RETRIES_MAX = 100;
+const RETRIES_MAX = 1_000_000;
 const BACKOFF_MS_MAX = 10_000;
 const GROUP_NAME = /^[a-z][\w-]{0,30}$/i;
 const NO_REQUESTS = "is for requests, and there are none; set 'writesPerSecond'";

@@ -51,19 +51,13 @@ export function readNetwork(
     'links',
   ]);
   const common = conditionsOf(fields, DEFAULT_NETWORK, subject);
-  if (tier === 'federation') {
-    if (links.isGiven) links.refuse("belongs to 'tier: consensus' or 'tier: nodes': sites have equal links");
-    if (bandwidth.isGiven) bandwidth.refuse("belongs to 'tier: consensus' or 'tier: nodes'");
-    if (common.delay !== undefined) fields.delay.fail('must be a time: sites know no other delays');
-  }
+  if (tier === 'federation') refuseBetweenSites({ links, bandwidth, delay: fields.delay }, common);
   for (const [end, place] of isPlayed ? groupPlaces : []) {
     if (places.size === 0) place.refuse("names one of the 'places', and there are none");
     else places.get(place.choice([...places.keys()], ''))?.push(end);
   }
   if (isPlayed && betweenPlaces.isGiven && places.size === 0)
     betweenPlaces.refuse("is the delay between two 'places', and there are none");
-  if (isPlayed && places.size > 1 && !betweenPlaces.isGiven && !links.isGiven)
-    top.places.refuse("have no distance: set 'network.betweenPlaces', or list 'network.links' between them");
   const all = new Map<string, ExperimentLinkSpec>();
   const pairsOf = (near: string, far: string): { from: string; to: string; key: string }[] =>
     (places.get(near) ?? [near]).flatMap((from) =>
@@ -118,13 +112,26 @@ export function readNetwork(
   }
   if (isPlayed && all.values().some((link) => link.loss > 0 && !(names.includes(link.from) && names.includes(link.to))))
     top.network.noteDefault("'loss' acts only between nodes: the links of clients have a delay, and lose nothing");
-  if (isPlayed) addInferredLinks({ all, timed }, { names, places, common, links });
+  if (isPlayed && places.size > 1 && timed.size === 0)
+    top.places.noteDefault(
+      "the places are as near as the nodes within one; 'network.betweenPlaces' gives them a distance",
+    );
+  else if (isPlayed) addInferredLinks({ all, timed }, { names, places, common, links });
   const cards = readCardBandwidths(bandwidth, { names, places });
   return {
     ...common,
     ...(all.size > 0 ? { links: [...all.values()] } : {}),
     ...(Object.keys(cards).length + lines.size > 0 && { bandwidth: { cards, lines: [...lines.values()] } }),
   };
+}
+
+function refuseBetweenSites(
+  { links, bandwidth, delay }: Record<'links' | 'bandwidth' | 'delay', YamlField>,
+  common: ExperimentNetworkSpec,
+): void {
+  if (links.isGiven) links.refuse("belongs to 'tier: consensus' or 'tier: nodes': sites have equal links");
+  if (bandwidth.isGiven) bandwidth.refuse("belongs to 'tier: consensus' or 'tier: nodes'");
+  if (common.delay !== undefined) delay.fail('must be a time: sites know no other delays');
 }
 
 /** Adds the links whose delay the file leaves out to `all`. Those in `timed` have theirs. */

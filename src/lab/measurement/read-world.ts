@@ -200,7 +200,7 @@ function podsOf(field: YamlField, tier: ExperimentWorld['tier']): ExperimentWorl
 /** Reads `none`, `fitted`, or costs such as `{ message: 50us }`; those that are left out are the fitted ones. */
 function workOf(field: YamlField): WorkCosts | undefined {
   if (!field.hasFields) return field.choice(['none', 'fitted'], 'none') === 'none' ? undefined : FITTED_WORK_COSTS;
-  const { message, kilobyte, request, read, apply, turn, queue } = field.fields([
+  const { message, kilobyte, request, read, apply, turn, queue, order } = field.fields([
     'message',
     'kilobyte',
     'request',
@@ -208,6 +208,7 @@ function workOf(field: YamlField): WorkCosts | undefined {
     'apply',
     'turn',
     'queue',
+    'order',
   ]);
   const hasTurns = turn.isGiven || !(request.isGiven || message.isGiven);
   return {
@@ -219,6 +220,7 @@ function workOf(field: YamlField): WorkCosts | undefined {
     ...((apply.isGiven || !request.isGiven) && { applyMs: apply.duration(FITTED_WORK_COSTS.applyMs, { maxMs: 1000 }) }),
     ...(hasTurns && { turnMs: turn.duration(FITTED_WORK_COSTS.turnMs, { maxMs: 1000 }) }),
     ...(queue.isGiven && queue.text('') !== 'none' && { queueMax: queue.number(1, { min: 1, max: 1e6, whole: true }) }),
+    ...(order.choice(['fifo', 'lifo'], 'fifo') === 'lifo' && { isLifo: true }),
   };
 }
 

@@ -70,7 +70,7 @@ const isGrid = ({ experiment }: ExperimentResults): boolean =>
   Object.keys(experiment.variants[0]?.factors ?? {}).length > 1;
 
 export const describeUnclearDifference = (difference: ConfidenceInterval): string =>
-  isIntervalMeaningful(difference) ? 'no significant difference' : 'too few seeds to tell';
+  isIntervalMeaningful(difference) && difference.count > 2 ? 'no significant difference' : 'too few seeds to tell';
 
 /** Returns table rows with the differences between variants, paired by seed. */
 export function pairedDifferenceRows(results: ExperimentResults): string[][] {

@@ -28,9 +28,11 @@ interface Stored {
 }
 
 /** One try of a request, which is over at `endMs`. */
-type Try = ClientRequest & RequestTry & { endMs: number };
+type Try = ClientRequest & RequestTry & { endMs: number; unreachedMembers: number };
 
-const isShed = ({ timeoutMs }: Try, status: number): boolean => timeoutMs !== undefined && status === TOO_MANY_REQUESTS;
+/** An impatient client gives a try up when a member is overloaded, and when no member accepts its connection. */
+const isGivenUp = ({ timeoutMs, unreachedMembers, group }: Try, status: number): boolean =>
+  timeoutMs !== undefined && (status === TOO_MANY_REQUESTS || unreachedMembers >= group.turns.length);
 
 export class ApiLoadGenerator {
   readonly log: RequestLog;
@@ -62,7 +64,7 @@ export class ApiLoadGenerator {
       ...time,
       ask: (request, one, ended) => {
         const endMs = host.nowMs() + (one.timeoutMs ?? PATIENT_CLIENT_MS);
-        void this.#ask({ ...request, ...one, endMs }).then(ended);
+        void this.#ask({ ...request, ...one, endMs, unreachedMembers: 0 }).then(ended);
       },
     });
     this.pacer = new LoadPacer(world, seed, {
@@ -95,7 +97,7 @@ export class ApiLoadGenerator {
     return result;
   }
 
-  #send(
+  async #send(
     request: Try,
     attempt: number,
     sent: { method: string; path: string; body?: object; type?: string },
@@ -103,8 +105,9 @@ export class ApiLoadGenerator {
     const nowMs = this.#host.nowMs();
     const timeoutMs = request.timeoutMs && Math.ceil(request.endMs - nowMs);
     const options = { isOfUser: false, end: request.group.end, ...(timeoutMs && { timeoutMs }) };
-    this.log.countSent(nowMs);
-    return this.#host.call(
+    // The members that refuse the connection count as one, as a client's list of endpoints does.
+    if (request.timeoutMs === undefined || request.unreachedMembers === 0) this.log.countSent(nowMs);
+    const answer = await this.#host.call(
       memberOfAttempt(request, request.firstTurn + attempt),
       sent.method,
       sent.path,
@@ -112,6 +115,13 @@ export class ApiLoadGenerator {
       sent.type,
       options,
     );
+    request.unreachedMembers = answer.status === 0 ? request.unreachedMembers + 1 : 0;
+    return answer;
+  }
+
+  /** An impatient client goes on to the next member at once if this one is down. */
+  #pause({ timeoutMs, unreachedMembers }: Try): Promise<void> {
+    return this.#host.wait(timeoutMs !== undefined && unreachedMembers > 0 ? 1 : retryMs);
   }
 
   /** Adds a write to the history, and returns it with its object. */
@@ -154,9 +164,9 @@ export class ApiLoadGenerator {
         revisions.set(key, Math.max(revisions.get(key) ?? 0, this.#acknowledge(write, answer.body)));
         return 'ok';
       }
-      if (isShed(request, answer.status)) break;
       if (answer.status < 400 || answer.status >= 500) mayHaveHappened = true;
-      await host.wait(retryMs);
+      if (isGivenUp(request, answer.status)) break;
+      await this.#pause(request);
     }
     return mayHaveHappened ? 'unknown' : 'refused';
   }
@@ -168,14 +178,14 @@ export class ApiLoadGenerator {
     for (let turn = 0; host.nowMs() < request.endMs; turn += 1) {
       const answer = await this.#send(request, turn, { method: 'POST', path, body });
       // An earlier, unanswered attempt has already created the object, at an unknown time.
-      mayHaveHappened ||= answer.status === 409;
-      if (answer.status === 409 || isShed(request, answer.status)) break;
+      mayHaveHappened ||= answer.status === 409 || answer.status === 0;
+      if (answer.status === 409 || isGivenUp(request, answer.status)) break;
       if (answer.status === 201) {
         this.#known.push({ key, revision: this.#acknowledge(write, answer.body) });
         return 'ok';
       }
       if (answer.status < 400 || answer.status >= 500) mayHaveHappened = true;
-      await host.wait(retryMs);
+      await this.#pause(request);
     }
     return mayHaveHappened ? 'unknown' : 'refused';
   }
@@ -205,8 +215,8 @@ export class ApiLoadGenerator {
         if (!isLocal) this.#reads.push({ type: 'read', client: 'lab', key, invokedMs, completedMs, ...found });
         return found.revision < wanted.revision ? 'stale' : 'ok';
       }
-      if (isShed(request, status)) break;
-      await host.wait(retryMs);
+      if (isGivenUp(request, status)) break;
+      await this.#pause(request);
     }
     return 'refused';
   }

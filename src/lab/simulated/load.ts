@@ -22,6 +22,7 @@ import { CLIENT_HEAD_BYTES, type ExperimentBandwidths } from './bandwidths.ts';
 
 const retryMs = 20;
 const noticeMs = 25;
+const REFUSED_CONNECTION_MS = 1;
 
 type Asked = RaftGroupProcess & { replica: Replica };
 type Asking = RequestTry & { ended: (result: RequestResult) => void };
@@ -175,6 +176,10 @@ export class RaftGroupLoadGenerator {
         else end(() => 'unknown');
       };
       this.#open.set(id, { asked, lost: () => refused() });
+      if (timeoutMs !== undefined && nodes.every((node) => node.process?.replica === undefined)) {
+        this.log.countSent(world.nowMs());
+        return void world.after(REFUSED_CONNECTION_MS, () => end(() => 'refused'));
+      }
       if (asked === undefined) return again();
       const link = { member, end: request.group.end };
       const answer = (bytes: number, act: () => void): void => this.#travel(link, { way: 'answer', bytes }, act);

@@ -102,6 +102,7 @@ export async function runConsensusExperiment(
   hasBegun = true;
   const beganMs = clock.nowMs();
   const whyNotStarted = whyLeaderIsAnother(world, meter.leader) ?? unready;
+  const hadLeader = meter.isLed();
   meter.begin();
   queues = new QueueMeter(group.world, world, { work, bandwidths });
   load.log.begin(beganMs);
@@ -120,7 +121,8 @@ export async function runConsensusExperiment(
   await clock.pass(settleMs, () => load.isIdle());
   const [ending, why] = endingOf(group, {
     whyNotStarted,
-    isLeaderless: consensus.values['leaderlessMs']! >= windowMs,
+    // An outage that fills the whole window is a result, if somebody led before it.
+    isLeaderless: !hadLeader && consensus.values['leaderlessMs']! >= windowMs,
   });
   const injected = measureFaults(faults, { beganMs, durationMs: world.durationMs });
   const recovery = measureRecovery(world, { requests: load.log.requests, faults: injected.timeline });

@@ -22,6 +22,7 @@ import { CONVERGING_KINDS, findUnconverged } from './convergence.ts';
 import { ObservedCluster } from './observed.ts';
 import type { NodesRun } from './on-nodes.ts';
 import { StoryPlayer } from './player.ts';
+import { StoryPodCounts } from './pod-counts.ts';
 import type { ObservedObject } from './pretended-nodes.ts';
 import { type RecordedChange, StoryRecorder } from './recorder.ts';
 import { RunningChecks, type StoryJudgement } from './running-checks.ts';
@@ -89,6 +90,7 @@ export class MeasuredStory {
   /** The change that is being timed, with the new Pods that are not ready yet. */
   #change: (Omit<StepTime, 'ms'> & { beganMs: number; unready: Set<string> }) | undefined;
   readonly #lostNodes = new Set<string | undefined>();
+  readonly #pods = new StoryPodCounts(this.#lostNodes);
   #finished = 0;
   #hasBegun = false;
   #isWindowOver = false;
@@ -130,7 +132,7 @@ export class MeasuredStory {
       follow: (...kind) => this.#follow(...kind),
       setLoad: setLoad ?? ((step) => void this.loads.push(step)),
       loseNode: (name) => {
-        this.#lostNodes.add(name);
+        this.noteLostNode(name);
         loseAgent!(name);
       },
     });
@@ -167,6 +169,7 @@ export class MeasuredStory {
   /** Never rejects: see `failure`. */
   async play(witness?: StoryWitness): Promise<void> {
     this.#hasBegun = true;
+    this.#pods.begin();
     await (witness?.playWith(() => this.#takeSteps(witness)) ?? this.#takeSteps()).catch(this.fail);
     this.#isOver = true;
   }
@@ -187,6 +190,7 @@ export class MeasuredStory {
   /** A node that a fault has switched off is as one that a step has lost. */
   noteLostNode(name: string): void {
     this.#lostNodes.add(name);
+    this.#pods.dropLostPods();
   }
 
   /** A step that is under way counts as unfinished. The watches go on, for `judge`. */
@@ -227,7 +231,7 @@ export class MeasuredStory {
     const unfinishedSteps = this.#spec.steps.length - this.#finished;
     const what = "a step was not complete, by its 'wait' or else by all workloads having their Pods";
     return {
-      values: { unfinishedSteps },
+      values: { unfinishedSteps, ...this.#pods.values() },
       samples: {
         ...Object.fromEntries(ofSteps.map(({ name, time }) => [name, time ? [time.ms] : []])),
         stepMs: times.map(({ ms }) => ms),
@@ -355,6 +359,7 @@ export class MeasuredStory {
       if (isServingPod(object as Pod) && timed.unready.delete(uid))
         timed.podReadyMs.push(this.cluster.time.nowMs() - timed.beganMs);
     }
+    if (object.kind === 'Pod') this.#pods.see(object as Pod, change.type === 'DELETED');
     this.#seen.set(uid, revision);
     this.#checks?.see(change);
     this.cluster.see(change);

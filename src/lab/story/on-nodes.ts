@@ -60,6 +60,8 @@ export interface StoryMachines {
   crashContainer(pod: Pod): void;
   /** Only simulated containers can be given a load. */
   setLoad?(step: StepOf<'load'>): void;
+  /** The time at which the last container that sleeps will end. */
+  sleepsUntilMs?(): number;
 }
 
 export interface StoryRunSetup {
@@ -281,8 +283,11 @@ export class NodesRun {
     const { cluster } = this.#recorder;
     const beganMs = cluster.time.nowMs();
     const hasLoad = story.steps.some((step) => step.do === 'load');
-    while (cluster.time.nowMs() < beganMs + BUSY_MS_MAX + 2 * this.#patienceMs()) {
-      if (!(await cluster.quiet(QUIET_MS, QUIET_MS))) continue;
+    const sleepsUntilMs = (): number => this.machines.sleepsUntilMs?.() ?? 0;
+    while (cluster.time.nowMs() < Math.max(beganMs, sleepsUntilMs()) + BUSY_MS_MAX + 2 * this.#patienceMs()) {
+      const asleepMs = sleepsUntilMs() - cluster.time.nowMs();
+      if (asleepMs > 0) await cluster.time.sleep(Math.ceil(asleepMs) + QUIET_MS);
+      if (!(await cluster.quiet(QUIET_MS, QUIET_MS)) || sleepsUntilMs() > cluster.time.nowMs()) continue;
       const { changedAtMs } = cluster;
       if (this.#hasUnnoticedLoss() && cluster.time.nowMs() < changedAtMs + this.#patienceMs()) continue;
       if (hasLoad && cluster.time.nowMs() < changedAtMs + AUTOSCALER_QUIET_MS) continue;

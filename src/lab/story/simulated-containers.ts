@@ -1,19 +1,30 @@
 /** The programs of a story's Pods on simulated nodes. As in the exhaustive search, each does what its Pod expects of it. */
+import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { SimCluster } from '#src/sim/cluster.ts';
 import type { SimNode } from '#src/sim/node.ts';
-import { exitSimContainer, setSimContainerUsage } from '#src/sim/runtime-host.ts';
+import { exitSimContainer, setSimContainerUsage, simHostWallMs } from '#src/sim/runtime-host.ts';
 import { NO_USAGE, shareLoads } from '#src/sim/story/load.ts';
 import type { StoryStep } from '#src/sim/story/steps.ts';
 import type { ObservedCluster } from './observed.ts';
+import { sleepTimeMsOf } from './sleep-time.ts';
 
 const TURN_MS = 500;
 
-/** Lets init containers and those of Jobs succeed after a moment. Returns the name of this model. */
+/** The time until which containers sleep, as far as they have started. A cluster is not at rest before it. */
+export interface SleepingContainers {
+  untilMs: number;
+}
+
+/**
+ * Lets init containers and those of Jobs succeed after a moment. With `sleeping`, which a measurement gives, one whose
+ * command sleeps runs for that time. Returns the name of this model.
+ */
 export function runStoryContainers(
   sim: SimCluster,
   cluster: { objects: { get(uid: string): unknown } },
   neverReady: readonly string[],
+  sleeping?: SleepingContainers,
 ): string {
   const engines = [...sim.nodes, ...sim.agents].map(({ engine }) => engine);
   for (const engine of engines) {
@@ -26,9 +37,18 @@ export function runStoryContainers(
     for (const engine of engines)
       for (const container of engine.containers.values()) {
         const { state, spec } = container;
-        if (state.state !== 'running' || !isMeantToEnd(cluster.objects.get(state.podUid) as Pod | undefined, spec.name))
-          continue;
-        if (seen.has(container)) exitSimContainer(engine, state.id, 0);
+        if (state.state !== 'running') continue;
+        const pod = cluster.objects.get(state.podUid) as Pod | undefined;
+        if (!isMeantToEnd(pod, spec.name)) continue;
+        const sleepMs = sleeping && sleepTimeMsOf(containerOf(pod!, spec.name));
+        if (sleeping !== undefined && sleepMs === undefined)
+          sim.models.add('containers without a sleep that end at once');
+        if (sleepMs === undefined && seen.has(container)) exitSimContainer(engine, state.id, 0);
+        if (sleepMs !== undefined && !seen.has(container)) {
+          const leftMs = Math.max(0, sleepMs - (simHostWallMs(engine) - state.startedAtMs!));
+          sleeping!.untilMs = Math.max(sleeping!.untilMs, sim.world.epochMs + sim.world.nowMs() + leftMs);
+          sim.world.after(leftMs, () => container.state.state === 'running' && exitSimContainer(engine, state.id, 0));
+        }
         seen.add(container);
       }
     sim.world.after(TURN_MS, turn);
@@ -52,6 +72,9 @@ export function loadStoryContainers(sim: SimCluster, cluster: ObservedCluster, l
   };
   turn();
 }
+
+const containerOf = ({ spec }: Pod, name: string): Pick<Container, 'command' | 'args'> =>
+  [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].find((one) => one.name === name) ?? {};
 
 function isMeantToEnd(pod: Pod | undefined, container: string): boolean {
   if (pod?.spec === undefined || pod.metadata.deletionTimestamp !== undefined) return false;

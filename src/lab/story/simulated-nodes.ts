@@ -7,7 +7,12 @@ import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import { type ActorStory, storyNodeName } from '#src/search/model-checker/story.ts';
 import { manifestsOfStory, type StoryStep } from '#src/sim/story/steps.ts';
 import { playStoryOnNodes, type StoryNodes, type StoryRunSetup } from './on-nodes.ts';
-import { crashSimContainer, loadStoryContainers, runStoryContainers } from './simulated-containers.ts';
+import {
+  crashSimContainer,
+  loadStoryContainers,
+  runStoryContainers,
+  type SleepingContainers,
+} from './simulated-containers.ts';
 import { provisionVolumes, STORY_SERVER_LABELS, taintServers } from './worker-nodes.ts';
 
 const RUN_MS_MAX = 24 * 3_600_000;
@@ -60,7 +65,12 @@ export function nameStoryNodes({ sim }: ExperimentCluster): void {
   for (const { config } of sim.nodes) config.labels = { ...config.labels, ...STORY_SERVER_LABELS };
 }
 
-export function simulatedStoryNodesOf(experiment: ExperimentCluster, story: ActorStory): StoryNodes {
+/** `sleeping` is for a story whose steps are timed. */
+export function simulatedStoryNodesOf(
+  experiment: ExperimentCluster,
+  story: ActorStory,
+  sleeping?: SleepingContainers,
+): StoryNodes {
   const { sim } = experiment;
   const api = experiment.api();
   const machineOf = (name: string | undefined) =>
@@ -80,9 +90,10 @@ export function simulatedStoryNodesOf(experiment: ExperimentCluster, story: Acto
       return {
         models: [
           ...sim.models,
-          runStoryContainers(sim, cluster, story.neverReady),
+          runStoryContainers(sim, cluster, story.neverReady, sleeping),
           provisionVolumes(cluster, failed, manifestsOfStory(story)),
         ],
+        sleepsUntilMs: () => sleeping?.untilMs ?? 0,
         setLoad: (step) => void loads.push(step),
         loseNode: (name) => sim.crash(machineOf(name).name, 'power'),
         crashContainer: (pod) => crashSimContainer(machineOf(pod.spec?.nodeName), pod),

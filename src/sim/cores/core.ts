@@ -86,7 +86,7 @@ export interface CoreMaker {
 const WORKS_MAX = 10_000;
 
 /**
- * Calls a core and validates what it returns. Every error becomes a LAB_CORE Fault that names the member and the call,
+ * Calls a core and validates what it returns. Every error becomes a LAB_CORE error that names the member and the call,
  * so that a bug in a core never looks like a bug in the simulator.
  */
 export class CheckedCore {

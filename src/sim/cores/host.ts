@@ -127,6 +127,7 @@ export class CoreHost {
   #timer: { cancel(): void } | undefined;
   #isDue = false;
   #isStopped = false;
+  #wokeMs = -Infinity;
   /** The number of decided commands. */
   slot = 0;
   /** The leader that the core last reported. */
@@ -141,7 +142,7 @@ export class CoreHost {
     for (const entry of firstEntries) this.store.apply(entry);
     this.#baseIndex = this.store.appliedIndex;
     const recovered = structuredClone(journal.found);
-    const start = { self, members, now: () => clock.monotonicMs(), wall: () => clock.wallMs(), recovered, random };
+    const start = { self, members, now: () => this.#nowMs(), wall: () => clock.wallMs(), recovered, random };
     this.#core = new CheckedCore(maker, start, (act) => ownCode(act, clock));
     this.raft = seenAsRaft(this, options, this.#core.quorums);
     const on = (channel: string, act: (from: NodeId, message: never) => void): void =>
@@ -223,6 +224,11 @@ export class CoreHost {
     this.#options.afterWork?.();
   }
 
+  /** The clock may be slightly before the time for which a timer was set, and the core must not see that. */
+  #nowMs(): number {
+    return Math.max(this.#options.clock.monotonicMs(), this.#wokeMs);
+  }
+
   #wake(): void {
     const { clock } = this.#options;
     this.#timer?.cancel();
@@ -234,8 +240,8 @@ export class CoreHost {
     }
     this.#timer = clock.after(Math.max(0, waitMs), () =>
       this.#do(() => {
-        // The clock may be slightly before the time for which the timer was set.
-        const nowMs = Math.max(clock.monotonicMs(), this.#core.wakeMs);
+        this.#wokeMs = Math.max(this.#wokeMs, this.#core.wakeMs);
+        const nowMs = this.#nowMs();
         this.#core.tick(nowMs);
         if (this.#core.wakeMs <= nowMs)
           throw new KontikiError(

@@ -125,6 +125,7 @@ export const ROWS: Row[] = [
   part('disk.sync', '20ms', GROUPS, { given: AT_LEADER, effect: ['writeMs', 18, 60] }),
   part('network.bandwidth', '1Mbit', GROUPS),
   part('disk.bandwidth', '1MB', GROUPS),
+  part('work.order', 'lifo', GROUPS, { given: { work: { request: '30ms' }, ...AT_LEADER } }),
   part('work.queue', 1, GROUPS, { given: { work: { request: '30ms' }, ...AT_LEADER } }),
   part('load.changes', [{ at: '500ms', for: '1s', writesPerSecond: 100 }], GROUPS, { effect: ['writes', 30, 130] }),
   part('load.timeout', '100ms', GROUPS, { given: SLOW_DISK }),
@@ -340,7 +341,7 @@ const OF_NODES =
 const OF_SCHEDULER = 'gpuAllocated gpuFragments cpuAllocated memoryAllocated waitS unplacedPods';
 const OF_GROUP = Object.keys(EXPERIMENT_MEASURES).filter(
   (name) =>
-    !`${OF_PODS} ${OF_NODES} ${OF_SCHEDULER} busy stepMs podReadyMs burstMs unfinishedSteps queuedLinkBytes queuedDiskBytes`
+    !`${OF_PODS} ${OF_NODES} ${OF_SCHEDULER} busy stepMs podReadyMs fewestReadyPods mostPods burstMs unfinishedSteps queuedLinkBytes queuedDiskBytes`
       .split(' ')
       .includes(name),
 );

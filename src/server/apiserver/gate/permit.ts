@@ -40,7 +40,7 @@ export class RequestPermit {
     this.#info = info;
   }
 
-  /** Counts the request as in progress, and starts its deadline. @throws ApiError 400, 429; Fault API_ENDS. */
+  /** Counts the request as in progress, and starts its deadline. @throws ApiError 400, 429; API_ENDS. */
   enter(): void {
     const { inFlight } = this.#gate;
     if (this.#info.longRunning && inFlight.isFull) throw tooManyRequestsError();

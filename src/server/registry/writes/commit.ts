@@ -266,7 +266,7 @@ async function planOne(core: RegistryCore, planner: ApiWritePlanner, options: Wr
 }
 
 /**
- * Turns an error into the result of one write, even if it is a bug, so that the other writes proceed. Faults of the
+ * Turns an error into the result of one write, even if it is a bug, so that the other writes proceed. Errors of the
  * replica affect all writes and are rethrown.
  */
 function refusalOf(error: unknown): { committed: CommitWriteResult } {
