@@ -1,7 +1,7 @@
 /**
  * Every fault that Kontiki can inject: what it can hit, what it does there, its options, and the evidence that it has
  * acted. The command, `startCluster`, the readers of experiments, their schema and the manual take their lists from here.
- * After a change, run .build/generators/faults.ts. Pure.
+ * docs/CONTRIBUTING.md has the steps for a new one. Pure.
  * Read next: fault-request.ts (as users write one), src/node/faults/faults.ts (on a cluster), src/sim/fault-injector.ts.
  */
 
@@ -69,6 +69,8 @@ export interface FaultUse {
 
 export type MeasuredFaultOption = 'for' | 'by' | 'loss' | 'restart';
 
+export type MeasuredPlace = 'nodes' | 'local';
+
 /** A row has a column for each place where the fault exists. */
 export interface FaultRow {
   pods?: FaultUse;
@@ -76,8 +78,14 @@ export interface FaultRow {
   command?: FaultUse;
   /** Its meaning for a simulated node, and in a measurement. */
   simulated?: string;
-  /** Its options in a measurement. A tier may lack its primitives, and then refuses it. */
+  /** Its options in a measurement. */
   measured?: readonly MeasuredFaultOption[];
+  /** Where a measurement lacks its primitives, and refuses it: on whole simulated nodes, or on real ones. */
+  notMeasuredOn?: readonly MeasuredPlace[];
+  /** It does something even if it lasts no time, as a crash is then a quick restart. */
+  actsAtOnce?: true;
+  /** Its victim still helps to make a majority. */
+  keepsVote?: true;
   /** Its meaning in a story on Kontiki's own controllers, and in one on a user's operator. */
   story?: string;
   operator?: string;
@@ -99,6 +107,7 @@ const ROWS = {
       evidence: 'the process killed',
     },
     measured: ['for'],
+    actsAtOnce: true,
     operator: 'the operator is killed after a write',
     simulated: 'the process dies at once; its links close',
   },
@@ -111,6 +120,7 @@ const ROWS = {
     },
     nodes: { does: 'the same as `lose`', options: ['for'], evidence: 'processes killed', forMs: 60_000 },
     measured: ['for'],
+    actsAtOnce: true,
     simulated: 'the power goes: what was not synced is lost, and nobody is told',
   },
   pause: {
@@ -209,6 +219,7 @@ const ROWS = {
       evidence: 'messages delayed',
     },
     measured: ['for', 'by'],
+    keepsVote: true,
     simulated: 'what it sends and gets is late, by `by`',
   },
   'lossy-link': {
@@ -282,11 +293,13 @@ const ROWS = {
     },
     nodes: { does: 'each sync of its Raft log takes longer', options: ['for', 'by'], evidence: 'syncs delayed' },
     measured: ['for', 'by'],
+    keepsVote: true,
     simulated: 'each sync takes `by` longer',
   },
   'hung-disk': {
     nodes: { does: 'no sync returns', options: ['for'], evidence: 'syncs held back' },
     measured: ['for', 'restart'],
+    actsAtOnce: true,
     simulated: 'the disk does not answer',
   },
   'full-disk': {
@@ -325,11 +338,30 @@ const ROWS = {
       forMs: 0,
     },
   },
-  'clock-jump': { measured: ['by'], simulated: 'the wall clock jumps by `by`' },
-  transfer: { measured: [], simulated: 'leadership is handed over' },
-  remove: { measured: [], simulated: 'the member is removed from the group' },
+  'clock-jump': {
+    measured: ['by'],
+    notMeasuredOn: ['local'],
+    actsAtOnce: true,
+    keepsVote: true,
+    simulated: 'the wall clock jumps by `by`',
+  },
+  transfer: {
+    measured: [],
+    notMeasuredOn: ['local'],
+    actsAtOnce: true,
+    keepsVote: true,
+    simulated: 'leadership is handed over',
+  },
+  remove: {
+    measured: [],
+    notMeasuredOn: ['nodes', 'local'],
+    actsAtOnce: true,
+    simulated: 'the member is removed from the group',
+  },
   'last-heartbeat': {
     measured: ['for'],
+    notMeasuredOn: ['nodes', 'local'],
+    actsAtOnce: true,
     simulated:
       'the followers get different parts of the last entries, then all a heartbeat, and before the next one the power goes',
   },
@@ -424,3 +456,8 @@ export const faultKindsWith = <Column extends keyof FaultRow>(...columns: Column
   Object.entries(ROWS).flatMap(([kind, row]) =>
     columns.some((column) => column in row) ? [kind as FaultKindWith<Column>] : [],
   );
+
+export type MeasuredFaultKind = FaultKindWith<'measured'>;
+
+export const faultKindsMeasuredOn = (place: MeasuredPlace): MeasuredFaultKind[] =>
+  faultKindsWith('measured').filter((kind) => FAULT_TABLE[kind].notMeasuredOn?.includes(place) !== true);

@@ -3,7 +3,8 @@
  * leader returns, and whether they have acted. The faults that `kontiki sim` draws are pinned by saved seeds (faults.ts).
  * Read next: fault-target.ts (what a tier supplies), victims.ts.
  */
-import { assert } from '#src/base/errors.ts';
+import { assert, assertUnreachable } from '#src/base/errors.ts';
+import type { MeasuredFaultKind } from '#src/base/fault-table.ts';
 import type { InjectedFaultKind } from './fault-kinds.ts';
 import type { ClusterRoles, FaultCondition, FaultTarget } from './fault-target.ts';
 import { resolveVictims } from './victims.ts';
@@ -128,7 +129,9 @@ export class FaultInjector<Order extends FaultOrder = FaultOrder> {
 
   /** Returns the steps that undo it. */
   #hit(fault: PlayedFault<Order>, node: string): (() => void)[] {
-    const { kind, amount = 0 } = fault.order;
+    const { amount = 0 } = fault.order;
+    // Partitions arrive as cuts, and `#begin` plays `last-heartbeat`.
+    const kind = fault.order.kind as Exclude<MeasuredFaultKind, 'split' | 'bridge' | 'last-heartbeat'>;
     const { nodes, bystanders = [] } = this.#target;
     const acted = (): void => void (fault.effect = 'acted');
     const peers = (kind === 'cut' ? fault.nodes : [...nodes, ...bystanders]).filter((other) => other !== node);
@@ -162,10 +165,11 @@ export class FaultInjector<Order extends FaultOrder = FaultOrder> {
       case 'transfer':
         this.#primitive('transferLeadership')(acted);
         return [];
-      default:
-        assert(kind === 'remove', `an experiment has no fault '${kind}'`);
+      case 'remove':
         this.#primitive('removeMember')(node, acted);
         return [];
+      default:
+        return assertUnreachable(kind);
     }
   }
 

@@ -2,6 +2,7 @@
  * Random faults for simulated clusters of complete nodes, drawn from the seed. They hit the leader more often, because
  * that does more harm.
  */
+import { assert } from '#src/base/errors.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { SimCluster } from './cluster.ts';
 import type { LinkLatency, SimTcpSocket } from './connection.ts';
@@ -232,6 +233,10 @@ export class ClusterFaultInjector {
 }
 
 function breakDisk(kind: InjectedFaultKind, victim: SimNode, amount: number): () => void {
+  assert(
+    ['slow-disk', 'broken-sync', 'full-disk'].includes(kind),
+    `whole nodes have no handler for the fault '${kind}'`,
+  );
   const faults = victim.process?.disk.faults;
   if (faults !== undefined) {
     if (kind === 'slow-disk' && faults.syncDelayMs === 0) faults.syncDelayMs = amount;

@@ -1,7 +1,7 @@
 /** A fault gives the same figures on all simulated tiers that have it. Real nodes are in calibration.long.test.ts. */
 import test from 'ava';
 import type { ExperimentRunOutcome } from '#src/lab/measurement/experiment.ts';
-import { FULL_NODE_SIM_FAULTS } from '#src/lab/simulated/nodes/faults.ts';
+import { faultKindsMeasuredOn } from '#src/base/fault-table.ts';
 import { playTrial } from './play.ts';
 
 const NODES = 'tier: nodes\npods: { replicas: 1 }\n';
@@ -30,7 +30,7 @@ const CASES: [fault: string, least: number, most: number][] = [
 
 test('each fault that both tiers have is compared', (t) => {
   t.deepEqual(
-    FULL_NODE_SIM_FAULTS.filter((kind) => !CASES.some(([fault]) => fault.startsWith(`${kind}:`))),
+    faultKindsMeasuredOn('nodes').filter((kind) => !CASES.some(([fault]) => fault.startsWith(`${kind}:`))),
     [],
   );
 });

@@ -7,13 +7,13 @@ import { readExperiment } from '#src/lab/measurement/read.ts';
 import { buildReportFigures } from '#src/lab/measurement/report.ts';
 import { type ExperimentResults, summarizeMeasure } from '#src/lab/measurement/results.ts';
 import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
-import { FULL_NODE_SIM_FAULTS } from '#src/lab/simulated/nodes/faults.ts';
+import { faultKindsMeasuredOn } from '#src/base/fault-table.ts';
 import { consensusCoreTimingOf } from '#src/lab/simulated/run.ts';
 import { describeTargetLimits } from '#src/lab/measurement/target-limits.ts';
 import { KUBERNETES_DEFAULT_TIMINGS } from '#src/node/settings/times.ts';
 
 const capabilities = {
-  nodeFaults: FULL_NODE_SIM_FAULTS,
+  nodeFaults: faultKindsMeasuredOn('nodes'),
   settings: LAB_SETTINGS,
   mutations: [],
   locate: () => undefined,

@@ -21,8 +21,6 @@ export const isTimedFault = (field: YamlField): boolean =>
   field.isMap &&
   [...field.entries().keys()].some((name) => ['draw', 'at', 'every', ...EXPERIMENT_FAULTS].includes(name));
 
-/** The faults after which a member no longer helps to make a majority. */
-const DISABLING_FAULTS = /^(?!slow-|clock-jump|transfer)/;
 const isAgent = (name: string): boolean => /^a\d+$/.test(name);
 
 /**
@@ -44,7 +42,9 @@ export function readMeasurementFaults(
   const countOf = ({ victims }: FaultTimelineEntry, ofAgents: boolean): number =>
     victims.includes('all') ? own.length : victims.filter((name) => isAgent(name) === ofAgents).length;
   const sumOf = (ofAgents: boolean): number => final.reduce((sum, one) => sum + countOf(one, ofAgents), 0);
-  const others = faults.filter((one) => !final.includes(one) && one.kinds.some((kind) => DISABLING_FAULTS.test(kind)));
+  const others = faults.filter(
+    (one) => !final.includes(one) && one.kinds.some((kind) => FAULT_TABLE[kind].keepsVote !== true),
+  );
   const agents = own.filter(isAgent).length;
   const hasMajority =
     2 * (sumOf(false) + Math.max(0, ...others.map((one) => countOf(one, false)))) < own.length - agents;

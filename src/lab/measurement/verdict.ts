@@ -1,4 +1,5 @@
 /** Turns the results of a measurement into the evidence for its verdict. Pure. */
+import { FAULT_TABLE } from '#src/base/fault-table.ts';
 import type { CheckCount } from '#src/sim/check.ts';
 import { addModuleCalls, isModuleUncalled, listUncalledParts } from '#src/sim/module-calls.ts';
 import { listRunChecks } from '#src/sim/run-checks.ts';
@@ -108,9 +109,6 @@ function examineModules({ experiment, outcomes }: ExperimentResults): { uncalled
 
 const TOO_FEW_VALUES = 'the measure has no value, nothing to count, or too few values for a comparison';
 
-/** The faults that do nothing if they last no time. A crash for no time is a quick restart. */
-const LASTING_KINDS = /^(?:isolate|cut|mute|deaf|pause|slow-link|lossy-link|slow-disk|full-disk)$/;
-
 function examineVariant(results: ExperimentResults, variant: LabVariant) {
   const { name } = variant;
   const all = results.outcomes.filter((one) => one.variant === name);
@@ -124,7 +122,7 @@ function examineVariant(results: ExperimentResults, variant: LabVariant) {
   );
   const timed = measuredOutcomesOf(results, name);
   const idle = worldOfVariant(results.experiment, variant).faults.flatMap(({ kinds, amount, lastsMs }, entry) => {
-    const isInstant = lastsMs === 0 && kinds.every((kind) => LASTING_KINDS.test(kind));
+    const isInstant = lastsMs === 0 && kinds.every((kind) => FAULT_TABLE[kind].actsAtOnce !== true);
     const mayHaveActed = !isInstant && timed.some(({ actedFaults }) => actedFaults?.includes(entry) !== false);
     if (timed.length === 0 || mayHaveActed) return [];
     // The size 0 is the control of a series of sizes, if the fault acts in another variant.

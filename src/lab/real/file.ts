@@ -13,7 +13,7 @@ import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';
 import type { Experiment } from '#src/lab/measurement/experiment.ts';
 import { readExperiment } from '#src/lab/measurement/read.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
-import { FULL_NODE_SIM_FAULTS } from '#src/lab/simulated/nodes/faults.ts';
+import { faultKindsMeasuredOn } from '#src/base/fault-table.ts';
 import { LAB_SETTINGS } from '#src/lab/simulated/load.ts';
 import type { StoryFiles } from '#src/lab/story/read-manifests.ts';
 import { readMeasuredStory } from '#src/lab/story/read.ts';
@@ -84,8 +84,8 @@ export function parseExperimentText(path: string, text: string, onFile?: (path: 
     mutations: REPLICA_PLANTED_BUGS,
     safeguards: HOST_SAFEGUARD_NAMES,
     isProgram: isCourseProgramName,
+    nodeFaults: faultKindsMeasuredOn('nodes'),
     // The partition faults `split` and `bridge` are built from link cuts.
-    nodeFaults: [...FULL_NODE_SIM_FAULTS, 'split', 'bridge'],
     siteFaults: [...SITE_FAULTS, 'split', 'bridge'],
     locate,
     readStory(fields, checks) {

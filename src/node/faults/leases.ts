@@ -6,6 +6,7 @@ import { errorMessageOf } from '#src/base/errors.ts';
 import type { ClusterFaultKind } from '#src/base/fault-request.ts';
 import type { PodFaultEffect } from '#src/base/pod-faults.ts';
 import type { Log } from '#src/base/ports/log.ts';
+import type { FaultKindWith } from '#src/base/fault-table.ts';
 import { beginPodFault, type NodeFaultOrder, type PodFaultHost } from './pod-fault.ts';
 import { type FaultTargetPod, podFaultRefusal } from './targets.ts';
 
@@ -15,6 +16,13 @@ const REPORT_KEPT_MS = 60_000;
 
 /** Two faults that use the same part of a Pod would end each other. */
 const PARTS_USED: Partial<Record<ClusterFaultKind, readonly string[]>> = {
+  delete: [],
+  rollout: [],
+  isolate: [],
+  'lossy-link': [],
+  'narrow-link': [],
+  'cpu-pressure': [],
+  'memory-pressure': [],
   power: ['processes', 'disk'],
   kill: ['processes'],
   pause: ['processes'],
@@ -28,7 +36,7 @@ const PARTS_USED: Partial<Record<ClusterFaultKind, readonly string[]>> = {
   'slow-disk': ['disk'],
   'full-disk': ['disk'],
   'disk-errors': ['disk'],
-};
+} satisfies Record<FaultKindWith<'pods'>, readonly string[]>;
 
 const isKilling = ({ request: { kind } }: NodeFaultOrder): boolean => kind === 'kill' || kind === 'power';
 

@@ -16,6 +16,7 @@ import type { Client } from '#src/client/client.ts';
 import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { BegunFault } from './begun-fault.ts';
+import { findNodeFaultPlan, nodeFaultPlanOf } from './node-fault-plans.ts';
 import { NodeFaultLeases, type NodeLeaseOrder } from './node-leases.ts';
 import { type NodeRoles, resolveNodeVictims } from './node-victims.ts';
 import { doomAllPods, type PodFaultHost } from './pod-fault.ts';
@@ -35,22 +36,13 @@ const END_MS = 120_000;
 /** The time for the answer to leave, before this node is killed or frozen. The client waits for longer than that. */
 const FAREWELL_MS = 50;
 
-const PROCESS_ACTIONS: Partial<Record<ClusterFaultKind, NodeProcessFault['action']>> = {
-  kill: 'kill',
-  power: 'kill',
-  lose: 'kill',
-  pause: 'pause',
-  // A node exits when it cannot trust its disk.
-  'hung-disk': 'watch',
-  'full-disk': 'watch',
-  'disk-errors': 'watch',
-};
-
-const stopsProcess = (kind: ClusterFaultKind): boolean => (PROCESS_ACTIONS[kind] ?? 'watch') !== 'watch';
+const stopsProcess = (kind: ClusterFaultKind): boolean => (nodeFaultPlanOf(kind).process ?? 'watch') !== 'watch';
 
 /** Whether the victim counts for no quorum while the fault lasts. */
-const takesVote = ({ kind, peers }: Pick<NodeFaultRecord, 'kind' | 'peers'>): boolean =>
-  kind in PROCESS_ACTIONS || (['isolate', 'deaf', 'mute'].includes(kind) && peers === undefined);
+function takesVote({ kind, peers }: Pick<NodeFaultRecord, 'kind' | 'peers'>): boolean {
+  const when = findNodeFaultPlan(kind)?.takesVote;
+  return when === 'always' || (when === 'on all links' && peers === undefined);
+}
 
 interface NodeFaultHost {
   self: string;
@@ -191,7 +183,7 @@ export class NodeFaults {
     const keepers = new Map<string, Keeper>();
     for (const record of records) {
       const { id, kind, node } = record;
-      const action = PROCESS_ACTIONS[kind];
+      const action = nodeFaultPlanOf(kind).process;
       const far = record.peers?.flatMap((other) => findCurrentMember(members.status(), other) ?? []);
       try {
         // A machine that is to be lost falls silent first, so that it cannot report the end of its Pods.

@@ -3,7 +3,8 @@ import { counted } from '#src/base/counted.ts';
 import type { FaultRequest } from '#src/base/fault-request.ts';
 import type { NodeFaultRecord } from '#src/base/pod-faults.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { NodeFaultCondition, NodeFaultTools } from '#src/base/ports/node-fault-tools.ts';
+import type { NodeFaultTools } from '#src/base/ports/node-fault-tools.ts';
+import { nodeFaultPlanOf } from './node-fault-plans.ts';
 import { podFaultRefusal } from './targets.ts';
 
 const LEASES_MAX = 64;
@@ -30,16 +31,16 @@ export class NodeFaultLeases {
   }
 
   begin(order: NodeLeaseOrder): void {
-    const { record, leavesSharedPort } = order;
+    const { record, request, members, leavesSharedPort } = order;
     if (this.#active.size >= LEASES_MAX) throw podFaultRefusal(`a node takes at most ${LEASES_MAX} faults at a time`);
-    const { conditions, verb, noun } = planOf(order);
-    const lift = this.#tools.impose(conditions);
+    const plan = nodeFaultPlanOf(request.kind);
+    const lift = this.#tools.impose(plan.conditions(request, members));
     const comeBack = leavesSharedPort ? this.#tools.leaveSharedPort() : undefined;
     const end = (): void => {
       timer.cancel();
       comeBack?.();
       const count = lift();
-      const ended = { atMs: this.#clock.wallMs(), acted: count > 0, did: `${verb} ${counted(count, noun)}` };
+      const ended = { atMs: this.#clock.wallMs(), acted: count > 0, did: `${plan.verb} ${counted(count, plan.noun)}` };
       this.#active.delete(record.id);
       this.#ended = [...this.#ended, { ...record, ended }].slice(-ENDED_KEPT);
     };
@@ -54,27 +55,4 @@ export class NodeFaultLeases {
   list(): NodeFaultRecord[] {
     return [...this.#ended, ...this.#active.values().map(({ record }) => record)];
   }
-}
-
-function planOf({ request, members }: NodeLeaseOrder): {
-  conditions: NodeFaultCondition[];
-  verb: string;
-  noun: string;
-} {
-  const { kind, byMs, jitterMs, loss } = request;
-  const onLinks = (verb: string, condition: NodeFaultCondition, ways = [false, true]) => ({
-    verb,
-    noun: 'message',
-    conditions: ways.flatMap(
-      (isIncoming) => members?.map((to) => ({ ...condition, isIncoming, to })) ?? { ...condition, isIncoming },
-    ),
-  });
-  // These only leave the shared ports here. Their keepers act, and report.
-  if (kind === 'pause' || kind === 'kill') return { conditions: [], verb: 'stopped', noun: 'process' };
-  if (kind === 'slow-disk') return { conditions: [{ kind, amount: byMs }], verb: 'delayed', noun: 'sync' };
-  if (kind === 'hung-disk') return { conditions: [{ kind }], verb: 'held back', noun: 'sync' };
-  if (kind === 'full-disk' || kind === 'disk-errors') return { conditions: [{ kind }], verb: 'failed', noun: 'write' };
-  if (kind === 'slow-link') return onLinks('delayed', { kind, amount: byMs, jitterMs });
-  if (kind === 'lossy-link') return onLinks('lost', { kind, amount: loss });
-  return onLinks('held back', { kind: 'mute' }, kind === 'deaf' || kind === 'mute' ? [kind === 'deaf'] : undefined);
 }

@@ -1,7 +1,8 @@
 /** Applies each kind of fault to the targets on this node, and says afterwards what it did. */
 import { counted } from '#src/base/counted.ts';
 import type { FaultRequest } from '#src/base/fault-request.ts';
-import { assert, errorMessageOf } from '#src/base/errors.ts';
+import type { FaultKindWith } from '#src/base/fault-table.ts';
+import { errorMessageOf } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { DeviceFault, DeviceFaultCounts, DeviceFaultRequest, PodFaultEffect } from '#src/base/pod-faults.ts';
 import type {
@@ -61,7 +62,9 @@ async function applyPodFault(host: PodFaultHost, order: NodeFaultOrder): Promise
     return async () => (await end()).map((outcome, at) => effectOfOutcome(pods[at]!, outcome, did(outcome.count)));
   };
   const delay = `${request.byMs}${request.jitterMs > 0 ? ` ± ${request.jitterMs}` : ''} ms`;
-  switch (request.kind) {
+  // These two act through the API (faults.ts).
+  const kind = request.kind as Exclude<FaultKindWith<'pods'>, 'delete' | 'rollout'>;
+  switch (kind) {
     case 'power':
       return await keepDown(host, order, () => cutPower(host, order));
     case 'kill':
@@ -91,7 +94,7 @@ async function applyPodFault(host: PodFaultHost, order: NodeFaultOrder): Promise
       );
     case 'corrupt-link':
     case 'duplicate-link': {
-      const damage = request.kind === 'corrupt-link' ? 'corrupt' : 'duplicate';
+      const damage = kind === 'corrupt-link' ? 'corrupt' : 'duplicate';
       const change = { byMs: 0, damage, share: request.share, only: filter.only, hosts: filter.hosts } as const;
       return await onEach(
         ({ uid }) => tools.delayPackets({ clusterId, podUid: uid }, change),
@@ -105,9 +108,9 @@ async function applyPodFault(host: PodFaultHost, order: NodeFaultOrder): Promise
         'http-status': ['answered', ` with status ${request.status}`],
         'http-delay': ['delayed', ` by ${delay}`],
         'http-abort': ['aborted', ''],
-      }[request.kind];
+      }[kind];
       return await onEach(
-        await interceptorOf(host, order, { ...request, protocol: 'http', action: request.kind, only: filter.only }),
+        await interceptorOf(host, order, { ...request, protocol: 'http', action: kind, only: filter.only }),
         (count) => `${verb} ${counted(count, 'request')}${how}`,
       );
     }
@@ -125,15 +128,18 @@ async function applyPodFault(host: PodFaultHost, order: NodeFaultOrder): Promise
       });
     case 'full-disk':
       return await fillClaims(host, pods);
-    default: {
-      assert(request.kind === 'slow-disk' || request.kind === 'disk-errors', `no node is ordered to ${request.kind}`);
-      const end = await beginDeviceFault(host, order, request.kind);
-      const verb = request.kind === 'slow-disk' ? 'delayed' : 'failed';
+    case 'slow-disk':
+    case 'disk-errors': {
+      const end = await beginDeviceFault(host, order, kind);
+      const verb = kind === 'slow-disk' ? 'delayed' : 'failed';
       return async () =>
         (await end()).map(({ requests }, at) =>
           effectOn(pods[at]!, requests > 0, `${verb} ${counted(requests, 'request')} to ${claimsText(pods[at]!)}`),
         );
     }
+    default:
+      kind satisfies never;
+      throw podFaultRefusal(`this node knows no fault '${request.kind}' of Pods; upgrade it first`);
   }
 }
 

@@ -13,7 +13,7 @@ import { isDiskUnwritable, SimHostMachineFaults } from './machine-faults.ts';
 import { RaftGroupNetworkFaults } from './network-faults.ts';
 import { calmPeerNetworkQuality } from './network.ts';
 import { CorruptionFaults } from './corruption.ts';
-import { errorMessageOf } from '#src/base/errors.ts';
+import { assert, errorMessageOf } from '#src/base/errors.ts';
 import { FaultScheduler, type RecordedSimFault } from '../engine.ts';
 import { simSectorBytes } from '../inode.ts';
 
@@ -171,6 +171,18 @@ export class RaftGroupFaultInjector {
   }
 }
 
+const MEMBER_FAULTS: readonly InjectedFaultKind[] = [
+  'join',
+  'promote',
+  'transfer',
+  'set-address',
+  'set-voters',
+  'set-version',
+  'remove',
+  'remove-while-down',
+  'return',
+];
+
 /** The time limit for a graceful stop. A replica with no successor and a hung disk takes about 5 s. */
 const stopMs = 8000;
 
@@ -245,6 +257,7 @@ export class RaftMemberFaults {
    * Sends an operator's request to the leader; the invariant checks verify the result. These faults need no undoing.
    */
   change(kind: InjectedFaultKind, nodes: readonly NodeId[], amount: number): void {
+    assert(MEMBER_FAULTS.includes(kind), `a Raft group has no handler for the fault '${kind}'`);
     const group = this.#group;
     const [victim = ''] = nodes;
     const { world } = group;

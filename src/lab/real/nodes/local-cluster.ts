@@ -14,6 +14,7 @@ import { unrefClock } from '#src/drivers/clock.ts';
 import { TRIGGERED_FAULTS_FILE, FAULT_LEASES_FILE } from '#src/drivers/experiment/leases.ts';
 import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, type ExperimentVariant } from '#src/host/experiment.ts';
 import { type ExperimentWorld, type LabVariant, replicaSettingsOfVariant } from '#src/lab/measurement/experiment.ts';
+import { faultKindsMeasuredOn } from '#src/base/fault-table.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import { KontikiError, errorMessageOf } from '#src/base/errors.ts';
 import { createGitIgnoredDirectory, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
@@ -44,23 +45,7 @@ const ENDING = `${EXPERIMENT_OWNER_FILE}-ends`;
 const CONFIG = `${EXPERIMENT_OWNER_FILE}.yaml`;
 
 /** The faults that can be injected into real processes. */
-export const LOCALLY_INJECTABLE_FAULTS: readonly InjectedFaultKind[] = [
-  'kill',
-  'power',
-  'pause',
-  'isolate',
-  'deaf',
-  'mute',
-  'cut',
-  // Network partitions, which cut the links between members that are not on a common side of the partition.
-  'split',
-  'bridge',
-  'slow-link',
-  'lossy-link',
-  'slow-disk',
-  'hung-disk',
-  'full-disk',
-];
+export const LOCALLY_INJECTABLE_FAULTS: readonly InjectedFaultKind[] = faultKindsMeasuredOn('local');
 
 export class LocalLabCluster {
   readonly layout: ClusterFileLayout;
