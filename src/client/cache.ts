@@ -67,7 +67,7 @@ const SHARED = {
  * The caches that every node has, including agents. Each method has its own scope: a Pod that is missing from `podsOf`
  * may run on another node, and `networkPods` returns only the fields of that Pod that this node may see. The API
  * responds with 404 for an object that does not exist, and with 403 for an object that this node may not see
- * (registry/node-view.ts).
+ * (registry/auth/node-view.ts).
  */
 export interface NodeCache {
   shared<T extends KubeObject>(name: keyof typeof SHARED, options?: CacheViewOptions<T>): Informer<T>;
