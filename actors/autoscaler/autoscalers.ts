@@ -153,12 +153,12 @@ async function reconcile(
     pods,
     readings: await Promise.all(wanted.map(read)),
     rivals: rivalsOf(looks, { key, namespace, pods }),
-    memory: isRecent ? last.decision.memory : EMPTY_SCALING_HISTORY,
+    history: isRecent ? last.decision.history : EMPTY_SCALING_HISTORY,
     nowMs: clock.wallMs(),
   });
   const refusal = 'error' in target ? undefined : await rescale(act, target.resource, decision);
   const done = completeScalingDecision(decision, clock.wallMs(), refusal);
-  for (const note of done.notes) act.note(note);
+  for (const note of done.events) act.note(note);
   const status = observedAt(done.status, autoscaler);
   return { atMs: clock.monotonicMs(), uid, generation, decision: { ...done, status }, selector };
 }

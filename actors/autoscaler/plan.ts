@@ -40,7 +40,7 @@ export interface AutoscalerInput {
   readings: readonly MetricReading[];
   /** `namespace/name` of every autoscaler that selects these Pods, if more than one does. */
   rivals: readonly string[];
-  memory: ScalingHistory;
+  history: ScalingHistory;
   nowMs: number;
 }
 
@@ -48,8 +48,8 @@ export interface ScalingDecision {
   /** The change of the target's scale; undefined if there is none. */
   rescale: { from: number; to: number; reason: string } | undefined;
   status: HorizontalPodAutoscalerStatus;
-  notes: readonly PlannedEvent[];
-  memory: ScalingHistory;
+  events: readonly PlannedEvent[];
+  history: ScalingHistory;
 }
 
 type Conditions = readonly HorizontalPodAutoscalerCondition[];
@@ -86,35 +86,35 @@ export function decideScaling(facts: AutoscalerInput): ScalingDecision {
   if ('error' in scale) {
     const message = `the HPA controller was unable to get the target's current scale: ${scale.error}`;
     const updated = set(conditions, nowMs, ['AbleToScale', 'False', 'FailedGetScale', message]);
-    const notes = [warning('FailedGetScale', scale.error)];
-    return { rescale: undefined, status: { ...before, conditions: [...updated] }, notes, memory: facts.memory };
+    const events = [warning('FailedGetScale', scale.error)];
+    return { rescale: undefined, status: { ...before, conditions: [...updated] }, events, history: facts.history };
   }
   const message = "the HPA controller was able to get the target's current scale";
   const { replicas: current } = scale;
   // If someone else has scaled the target up from zero, the next zero may be theirs too.
   const known = current > 0 ? withScaledToZero(conditions, false, nowMs) : conditions;
   const able = set(known, nowMs, ['AbleToScale', 'True', 'SucceededGetScale', message]);
-  const memory: ScalingHistory =
-    facts.memory.recommendations.length > 0
-      ? facts.memory
-      : { ...facts.memory, recommendations: [{ atMs: nowMs, replicas: current }] };
+  const history: ScalingHistory =
+    facts.history.recommendations.length > 0
+      ? facts.history
+      : { ...facts.history, recommendations: [{ atMs: nowMs, replicas: current }] };
   const { minReplicas: min = 1, maxReplicas: max = 1 } = spec ?? {};
   const plain = (to: number, reason: string): ScalingDecision => ({
     rescale: to === current ? undefined : { from: current, to, reason },
     status: statusOf(before, { current, desired: to, metrics: undefined, conditions: able }),
-    notes: [],
-    memory,
+    events: [],
+    history,
   });
   // A target that someone else has scaled to zero is paused (KEP-2021).
   if (current === 0 && !isConditionTrue(conditions, 'ScaledToZero')) {
     const why = 'scaling is disabled since the replica count of the target is zero';
     const disabled = set(able, nowMs, ['ScalingActive', 'False', 'ScalingDisabled', why]);
     const disabledStatus = statusOf(before, { current, desired: 0, metrics: undefined, conditions: disabled });
-    return { rescale: undefined, status: disabledStatus, notes: [], memory };
+    return { rescale: undefined, status: disabledStatus, events: [], history };
   }
   if (current > max) return plain(max, 'Current number of replicas above Spec.MaxReplicas');
   if (current < min) return plain(min, 'Current number of replicas below Spec.MinReplicas');
-  return byMetrics({ ...facts, scale, memory }, { before, able, min, max });
+  return byMetrics({ ...facts, scale, history }, { before, able, min, max });
 }
 
 function statusOf(
@@ -134,7 +134,7 @@ function byMetrics(
   facts: AutoscalerInput & { scale: TargetScale },
   { before, able, min, max }: { before: HorizontalPodAutoscalerStatus; able: Conditions; min: number; max: number },
 ): ScalingDecision {
-  const { autoscaler, scale, memory, nowMs } = facts;
+  const { autoscaler, scale, history, nowMs } = facts;
   const { replicas: current } = scale;
   const found = checkSelector(facts) ?? proposalOf(facts);
   const noted = found.refusals.map(({ reason, message }) => warning(reason, message));
@@ -147,11 +147,11 @@ function byMetrics(
     };
     const conditions = set(able, nowMs, ['ScalingActive', 'False', reason, message]);
     const status = { ...before, currentReplicas: current, conditions: [...conditions] };
-    return { rescale: undefined, status, notes: [...noted, ...summary], memory };
+    return { rescale: undefined, status, events: [...noted, ...summary], history };
   }
   const { replicas: wanted, name } = found.best;
   const valid = `the HPA was able to successfully calculate a replica count from ${name}`;
-  const bounds = limitScalingRate({ wanted, current, min, max, behavior: autoscaler.spec?.behavior, memory, nowMs });
+  const bounds = limitScalingRate({ wanted, current, min, max, behavior: autoscaler.spec?.behavior, history, nowMs });
   const conditions = [
     ['ScalingActive', 'True', 'ValidMetricFound', valid],
     ['AbleToScale', 'True', bounds.able.reason, bounds.able.message],
@@ -167,8 +167,8 @@ function byMetrics(
       metrics: found.statuses,
       conditions: conditions.reduce<Conditions>((all, one) => set(all, nowMs, [...one]), able),
     }),
-    notes: noted,
-    memory: bounds.memory,
+    events: noted,
+    history: bounds.history,
   };
 }
 
@@ -230,13 +230,17 @@ export function completeScalingDecision(
 ): Omit<ScalingDecision, 'rescale'> {
   if (rescale === undefined) return decision;
   const { from, to, reason } = rescale;
-  const { status, notes, memory } = decision;
+  const { status, events, history } = decision;
   const conditions = status.conditions ?? [];
   if (error !== undefined) {
     const message = `the HPA controller was unable to update the target scale: ${error}`;
     const updated = set(conditions, nowMs, ['AbleToScale', 'False', 'FailedUpdateScale', message]);
     const note = warning('FailedRescale', `New size: ${to}; reason: ${reason}; error: ${error}`);
-    return { status: { ...status, desiredReplicas: from, conditions: [...updated] }, notes: [...notes, note], memory };
+    return {
+      status: { ...status, desiredReplicas: from, conditions: [...updated] },
+      events: [...events, note],
+      history,
+    };
   }
   const message = `the HPA controller was able to update the target scale to ${to}`;
   const rescaled = set(conditions, nowMs, ['AbleToScale', 'True', 'SucceededRescale', message]);
@@ -248,8 +252,8 @@ export function completeScalingDecision(
   };
   return {
     status: { ...status, lastScaleTime: formatTime(nowMs), conditions: [...updated] },
-    notes: [...notes, note],
-    memory: recordScaleChange(memory, to - from, nowMs),
+    events: [...events, note],
+    history: recordScaleChange(history, to - from, nowMs),
   };
 }
 
@@ -278,7 +282,7 @@ interface Limited {
   able: Verdict;
   /** The content of the ScalingLimited condition. */
   limited: Verdict;
-  memory: ScalingHistory;
+  history: ScalingHistory;
 }
 
 interface Wanted {
@@ -287,7 +291,7 @@ interface Wanted {
   min: number;
   max: number;
   behavior: HorizontalPodAutoscalerBehavior | undefined;
-  memory: ScalingHistory;
+  history: ScalingHistory;
   nowMs: number;
 }
 
@@ -324,10 +328,10 @@ const TOO_FEW = held('TooFewReplicas', 'the desired replica count is less than t
  * Source: Kubernetes 1.36 pkg/controller/podautoscaler/horizontal.go.
  */
 export function limitScalingRate(asked: Wanted): Limited {
-  const { wanted, nowMs, behavior, memory, current } = asked;
+  const { wanted, nowMs, behavior, history, current } = asked;
   const windows = stabilizationWindowsOf(behavior);
   const within = (seconds: number): number[] =>
-    memory.recommendations.filter(({ atMs }) => atMs > nowMs - seconds * 1000).map(({ replicas }) => replicas);
+    history.recommendations.filter(({ atMs }) => atMs > nowMs - seconds * 1000).map(({ replicas }) => replicas);
   const lowest = Math.min(wanted, ...within(windows.up));
   const highest = Math.max(wanted, ...within(windows.down));
   // Without `spec.behavior`, only scaling down is stabilized.
@@ -339,10 +343,10 @@ export function limitScalingRate(asked: Wanted): Limited {
     replicas,
     able: stable === wanted ? READY : STABILIZED[way],
     limited: replicas === stable ? WITHIN : verdict,
-    memory: {
-      changes: memory.changes,
+    history: {
+      changes: history.changes,
       recommendations: [
-        ...memory.recommendations.filter(({ atMs }) => atMs > oldestMs),
+        ...history.recommendations.filter(({ atMs }) => atMs > oldestMs),
         { atMs: nowMs, replicas: wanted },
       ],
     },
@@ -377,11 +381,11 @@ function paced(wanted: number, asked: Wanted, behavior: HorizontalPodAutoscalerB
 /**
  * Returns the furthest replica count that the scaling policies allow, counted from the start of each policy's period.
  */
-function reachable({ current, memory, nowMs }: Wanted, rules: HPAScalingRules | undefined, way: 1 | -1): number {
+function reachable({ current, history, nowMs }: Wanted, rules: HPAScalingRules | undefined, way: 1 | -1): number {
   const { selectPolicy = 'Max', policies = [] } = rules ?? {};
   if (selectPolicy === 'Disabled') return current;
   const ends = policies.map(({ type, value, periodSeconds }) => {
-    const changed = memory.changes.filter(({ atMs }) => atMs > nowMs - periodSeconds * 1000);
+    const changed = history.changes.filter(({ atMs }) => atMs > nowMs - periodSeconds * 1000);
     const start = current - changed.reduce((total, { by }) => total + by, 0);
     if (type === 'Pods') return start + way * value;
     // The result is rounded up when scaling up. Otherwise a small percentage would never turn one Pod into two.
@@ -393,7 +397,7 @@ function reachable({ current, memory, nowMs }: Wanted, rules: HPAScalingRules | 
 }
 
 /** Adds a scale change to the history. Changes older than an hour are dropped, since no policy's period is longer. */
-export function recordScaleChange(memory: ScalingHistory, by: number, nowMs: number): ScalingHistory {
-  const changes = memory.changes.filter(({ atMs }) => atMs > nowMs - 3_600_000);
-  return { ...memory, changes: [...changes, { atMs: nowMs, by }] };
+export function recordScaleChange(history: ScalingHistory, by: number, nowMs: number): ScalingHistory {
+  const changes = history.changes.filter(({ atMs }) => atMs > nowMs - 3_600_000);
+  return { ...history, changes: [...changes, { atMs: nowMs, by }] };
 }

@@ -190,7 +190,7 @@ export interface Controllers {
   /** The state in which each object's last reconcile has left it; '' if it has needed no work. It runs no controller's code. */
   lastStates(of: readonly { kind: string; namespace: string; name: string }[]): string[];
   /** The lifecycle of each kind, for docs/reference/lifecycles.md. */
-  lives(): { kind: string; life: KindLifecycle }[];
+  lifecycles(): { kind: string; lifecycle: KindLifecycle }[];
   /** Changes settings in place, e.g. the root CA once it is known. Values apply from the next decision on. */
   configure(config: Partial<ControllerConfig>): void;
 }
@@ -298,7 +298,7 @@ export function createControllers(setup: ControllersSetup): Controllers {
     lastStates: (of) =>
       of.map(({ kind, namespace, name }) => hostOf(kind)?.lastState(namespacedCacheKey(namespace, name)) ?? ''),
     viewActor: ({ kind, namespace, name }) => hostOf(kind)?.view(namespacedCacheKey(namespace, name)),
-    lives: () => hosts.map(({ host }) => ({ kind: host.kind, life: host.life })),
+    lifecycles: () => hosts.map(({ host }) => ({ kind: host.kind, lifecycle: host.life })),
     configure(changes) {
       Object.assign(config, changes);
       for (const loop of loops) loop.refresh?.();

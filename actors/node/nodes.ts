@@ -143,7 +143,7 @@ export function defineNodeController(
         taintedMs: (taint) => health.taintedMs(node, taint),
         podEvictionMs: config.podEvictionMs,
         ...earlyEvictionRules(context, own, { ...silence, leaseGraceMs: leaseGraceMs(name) }),
-        turn: () => health.turnOf(node),
+        turn: () => health.evictionSlotOf(node),
       };
     },
     facts: observeNode,
@@ -304,7 +304,7 @@ export interface NodeHealth {
   forgetRemovedTaints(node: Node): void;
   /** Returns the time since this leader first saw the taint on the node. */
   taintedMs(node: Node, taint: Taint): number;
-  turnOf(node: Node): EvictionSlot;
+  evictionSlotOf(node: Node): EvictionSlot;
   /** Releases the eviction slot of a node that has recovered. */
   recovered(name: string): void;
   /** Invalidates the cached zone states. */
@@ -385,7 +385,7 @@ function createNodeHealth(setup: {
       taints.set(keyOf(taint), sinceMs);
       return nowMs - sinceMs;
     },
-    turnOf(node) {
+    evictionSlotOf(node) {
       const name = node.metadata.name ?? '';
       const zoneName = zoneNameOf(node);
       const all = zones(name);

@@ -52,7 +52,7 @@ export interface PodBinder {
   /** Writes all bindings in one proposal. `failed` is called for each binding that was certainly not written. */
   bind(
     bindings: readonly PodBinding[],
-    errand: LeaderWriteContext,
+    writeContext: LeaderWriteContext,
     failed: (binding: PodBinding) => void,
   ): Promise<void>;
   /** Handles a binding that could not be attempted: logs the error and calls `failed`. */
@@ -115,7 +115,7 @@ export function createPodBinder(setup: { client: Client; clock: Clock; log: Log;
      * A Pod can be bound only once, so the response to a retry shows whether an earlier attempt took effect or never
      * will.
      */
-    async bind(bindings, errand, failed) {
+    async bind(bindings, writeContext, failed) {
       const open = new Set(bindings);
       const settle: Settle = (binding, error) => {
         open.delete(binding);
@@ -130,9 +130,9 @@ export function createPodBinder(setup: { client: Client; clock: Clock; log: Log;
           error: errorMessageOf(error),
         });
       };
-      const write = (isInDoubt: boolean) => attempt(open, errand.term, isInDoubt, settle);
+      const write = (isInDoubt: boolean) => attempt(open, writeContext.term, isInDoubt, settle);
       try {
-        await writeUntilOutcomeKnown(write, errand, { clock, onDoubt, mostMs: DOUBT_MS_MAX });
+        await writeUntilOutcomeKnown(write, writeContext, { clock, onDoubt, mostMs: DOUBT_MS_MAX });
       } catch (error) {
         for (const binding of open) settle(binding, error);
       }

@@ -38,7 +38,7 @@ export interface SchedulingContext {
   readonly search: FeasibleNodeSearchState;
   readonly budgets: readonly PodDisruptionBudget[];
   /** The preempted Pods that still exist, keyed by uid. */
-  readonly going: Map<string, PreemptionVictim>;
+  readonly pendingVictims: Map<string, PreemptionVictim>;
 }
 
 /** Pods that are scheduled together or not at all. Most groups consist of a single Pod. */
@@ -53,9 +53,9 @@ export interface SchedulingGroup {
 export function schedulePodGroup(
   group: SchedulingGroup,
   profile: SchedulerProfile,
-  deciding: SchedulingContext,
+  schedulingContext: SchedulingContext,
 ): SchedulingDecision[] {
-  const steps = schedulePodGroupInSteps(group, profile, deciding);
+  const steps = schedulePodGroupInSteps(group, profile, schedulingContext);
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value;
 }
 
@@ -63,20 +63,21 @@ export function schedulePodGroup(
 export function* schedulePodGroupInSteps(
   group: SchedulingGroup,
   profile: SchedulerProfile,
-  deciding: SchedulingContext,
+  schedulingContext: SchedulingContext,
 ): Generator<undefined, SchedulingDecision[], undefined> {
   const [first] = group.pods;
-  if (group.pods.length === 1 && group.needed <= 1 && first !== undefined) return [decideOne(first, profile, deciding)];
-  const { snapshot } = deciding;
+  if (group.pods.length === 1 && group.needed <= 1 && first !== undefined)
+    return [decideOne(first, profile, schedulingContext)];
+  const { snapshot } = schedulingContext;
   const decisions: SchedulingDecision[] = [];
   for (const pod of group.pods) {
-    decisions.push(decideOne(pod, profile, deciding, false));
+    decisions.push(decideOne(pod, profile, schedulingContext, false));
     yield;
   }
   const placed = decisions.filter(({ node }) => node !== undefined).length;
   // No Pods are preempted for group members beyond the minimum number that the group needs.
   if (placed >= group.needed) return decisions;
-  const waiting = yield* preemptForGroup(group, profile, deciding, decisions);
+  const waiting = yield* preemptForGroup(group, profile, schedulingContext, decisions);
   for (const { key } of group.pods) snapshot.removePod(key);
   if (waiting !== undefined) return waiting;
   const obstacle = decisions.find(({ refused }) => refused !== undefined)?.refused;
@@ -99,10 +100,10 @@ const GANG = 'GangScheduling';
 function* preemptForGroup(
   group: SchedulingGroup,
   profile: SchedulerProfile,
-  deciding: SchedulingContext,
+  schedulingContext: SchedulingContext,
   decisions: readonly SchedulingDecision[],
 ): Generator<undefined, SchedulingDecision[] | undefined, undefined> {
-  const { snapshot, going } = deciding;
+  const { snapshot, pendingVictims } = schedulingContext;
   const message = `pod group "${group.name}" waits until less important pods have ended`;
   /**
    * Builds the result for a Pod that keeps its nominated node. `by` retains the plugins that rejected the Pod earlier,
@@ -119,7 +120,7 @@ function* preemptForGroup(
     if (found >= group.needed) break;
     if (decisions[index]?.node !== undefined) continue;
     const underWay = nodeWithTerminatingVictims(pod, snapshot);
-    const { node = underWay, refused } = underWay === undefined ? decideOne(pod, profile, deciding) : {};
+    const { node = underWay, refused } = underWay === undefined ? decideOne(pod, profile, schedulingContext) : {};
     waiting[index] = node === undefined && refused !== undefined ? refused : keep(node ?? '', waiting[index]?.by);
     if ((waiting[index].nominated ?? '') !== '') found += 1;
     yield;
@@ -134,7 +135,7 @@ function* preemptForGroup(
   for (const key of waiting.flatMap(({ victims = [] }) => victims)) {
     const victim = snapshot.podAt(key);
     if (victim === undefined) continue;
-    going.delete(victim.info.uid);
+    pendingVictims.delete(victim.info.uid);
     snapshot.node(victim.node)?.changed();
   }
   for (const { key } of group.pods) snapshot.denominate(key);
@@ -144,35 +145,38 @@ function* preemptForGroup(
 function decideOne(
   pod: PodInfo,
   profile: SchedulerProfile,
-  deciding: SchedulingContext,
+  schedulingContext: SchedulingContext,
   mayEvict = true,
 ): SchedulingDecision {
-  const { snapshot, search } = deciding;
-  const { node, unfit } = findBestNode(pod, snapshot, profile, search);
+  const { snapshot, search } = schedulingContext;
+  const { node, diagnosis } = findBestNode(pod, snapshot, profile, search);
   if (node !== undefined) {
     snapshot.place(pod, node.name);
     return { node: node.name };
   }
-  const outcome = mayEvict ? preemptFor(pod, profile, unfit, deciding) : { message: formatFitError(unfit) };
-  return { refused: { ...outcome, by: [...unfit.by] } };
+  const outcome = mayEvict
+    ? preemptFor(pod, profile, diagnosis, schedulingContext)
+    : { message: formatFitError(diagnosis) };
+  return { refused: { ...outcome, by: [...diagnosis.by] } };
 }
 
 /** Preempts lower-priority Pods, where that helps. */
 function preemptFor(
   pod: PodInfo,
   profile: SchedulerProfile,
-  unfit: PodFitDiagnosis,
-  deciding: SchedulingContext,
+  diagnosis: PodFitDiagnosis,
+  schedulingContext: SchedulingContext,
 ): Omit<UnschedulableResult, 'by'> {
-  const { snapshot, going, budgets, search } = deciding;
-  if (unfit.nodes === 0) return { message: formatFitError(unfit) };
-  const reason = preemptionIneligibleReason(pod, unfit, snapshot);
-  if (reason !== undefined) return { message: formatFitError(unfit, formatNoPreemption(reason)) };
-  const found = findPreemptionVictims({ pod, unfit, snapshot, profile, budgets, going, search });
-  if (found === undefined) return { message: formatFitError(unfit, formatPreemptionError(unfit)), nominated: '' };
+  const { snapshot, pendingVictims, budgets, search } = schedulingContext;
+  if (diagnosis.nodes === 0) return { message: formatFitError(diagnosis) };
+  const reason = preemptionIneligibleReason(pod, diagnosis, snapshot);
+  if (reason !== undefined) return { message: formatFitError(diagnosis, formatNoPreemption(reason)) };
+  const found = findPreemptionVictims({ pod, diagnosis, snapshot, profile, budgets, pendingVictims, search });
+  if (found === undefined)
+    return { message: formatFitError(diagnosis, formatPreemptionError(diagnosis)), nominated: '' };
   const { node, victims } = found;
   snapshot.nominate(pod, node.name);
-  for (const victim of victims) going.set(victim.uid, { info: victim });
+  for (const victim of victims) pendingVictims.set(victim.uid, { info: victim });
   node.changed();
-  return { message: formatFitError(unfit), nominated: node.name, victims: victims.map(({ key }) => key) };
+  return { message: formatFitError(diagnosis), nominated: node.name, victims: victims.map(({ key }) => key) };
 }

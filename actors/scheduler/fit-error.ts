@@ -7,9 +7,9 @@ export interface PodFitDiagnosis {
   /** A reason that concerns the Pod itself, whatever the node. */
   readonly obstacle?: string;
   /** The number of nodes that failed for each reason. */
-  readonly refusals: ReadonlyMap<NodeFilterFailure, number>;
+  readonly failureCounts: ReadonlyMap<NodeFilterFailure, number>;
   /** Returns why one node was rejected, valid until the snapshot changes; undefined if the node was not checked. */
-  refusalOf(node: NodeInfo): NodeFilterFailure | undefined;
+  failureOf(node: NodeInfo): NodeFilterFailure | undefined;
   /**
    * The names of the plugins that rejected a node. The Pod is retried only after a change that matters to one of them.
    */
@@ -17,10 +17,10 @@ export interface PodFitDiagnosis {
 }
 
 /** Formats `0/3 nodes are available: 1 …, 2 ….`, with the reasons sorted as text, as in Kubernetes. */
-export function formatFitError({ nodes, obstacle, refusals }: PodFitDiagnosis, afterwards?: string): string {
+export function formatFitError({ nodes, obstacle, failureCounts }: PodFitDiagnosis, afterwards?: string): string {
   if (nodes === 0) return 'no nodes available to schedule pods';
   const histogram = new Map<string, number>();
-  for (const [{ reasons }, count] of refusals) {
+  for (const [{ reasons }, count] of failureCounts) {
     for (const reason of reasons) histogram.set(reason, (histogram.get(reason) ?? 0) + count);
   }
   const reasons = obstacle === undefined ? listed([...histogram]) : `${obstacle}.`;
@@ -30,9 +30,9 @@ export function formatFitError({ nodes, obstacle, refusals }: PodFitDiagnosis, a
 const NO_CLAIMS = 'no new claims to deallocate';
 
 /** Formats the part of the message that explains why preemption did not help. */
-export function formatPreemptionError({ nodes, refusals, obstacle }: PodFitDiagnosis): string {
+export function formatPreemptionError({ nodes, failureCounts, obstacle }: PodFitDiagnosis): string {
   let unresolvable = obstacle === undefined ? 0 : nodes;
-  for (const [refusal, count] of refusals) if (refusal.unresolvable) unresolvable += count;
+  for (const [refusal, count] of failureCounts) if (refusal.unresolvable) unresolvable += count;
   const outcomes: [string, number][] = [
     ['No preemption victims found for incoming pod', nodes - unresolvable],
     ['Preemption is not helpful for scheduling', unresolvable],

@@ -24,7 +24,7 @@ export interface PreemptionCandidate {
 }
 
 export interface SchedulerPluginRejection {
-  readonly refusal: NodeFilterFailure;
+  readonly failure: NodeFilterFailure;
   /** The plugin that rejected the node. */
   readonly by: string;
 }
@@ -80,8 +80,8 @@ export class NodeResultCache {
   /** Runs the filters without reading or writing the cache, for trials on a temporarily modified node. */
   ask(node: NodeInfo): SchedulerPluginRejection | undefined {
     for (const { name, rule } of this.#filters) {
-      const refusal = rule.refuse?.(node);
-      if (refusal !== undefined) return { refusal, by: name };
+      const failure = rule.refuse?.(node);
+      if (failure !== undefined) return { failure, by: name };
     }
     return undefined;
   }
@@ -121,7 +121,7 @@ export class NodeResultCache {
 
   /** Returns the cached rejection of the node in this slot. */
   refusalAt(slot: number): NodeFilterFailure | undefined {
-    return this.#answers[this.#codes[slot] ?? 0]?.refusal;
+    return this.#answers[this.#codes[slot] ?? 0]?.failure;
   }
 
   /** Returns a node's filter result, and re-evaluates the node only if it has changed. */
@@ -181,7 +181,7 @@ export class NodeResultCache {
   }
 
   #codeOf(answer: SchedulerPluginRejection): number {
-    const known = this.#answers.findIndex((one) => one?.refusal === answer.refusal && one.by === answer.by);
+    const known = this.#answers.findIndex((one) => one?.failure === answer.failure && one.by === answer.by);
     if (known >= 0) return known;
     if (this.#answers.length >= ANSWERS_MAX)
       throw new Error(`the rule ${answer.by} has more than ${ANSWERS_MAX} reasons`);

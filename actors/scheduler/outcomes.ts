@@ -27,11 +27,11 @@ export interface SchedulingPassSetup {
   binder: PodBinder;
   claims: ResourceClaimWriter;
   placer: PodPlacer;
-  deciding: Omit<SchedulingContext, 'budgets'>;
+  schedulingContext: Omit<SchedulingContext, 'budgets'>;
   clock: Clock;
   log: Log;
   isPending: (pod: Pod) => boolean;
-  count: SchedulingAttemptRecorder;
+  recordAttempt: SchedulingAttemptRecorder;
 }
 
 /** The writes for one batch of Pods. */
@@ -39,7 +39,7 @@ export interface SchedulingBatchWrites {
   bindings: PodBinding[];
   evictions: PreemptionEviction[];
   /** The writes that record why Pods are pending, and the nodes selected for claims. */
-  notes: Write[];
+  statusWrites: Write[];
 }
 
 const attemptsBy = (waiters: readonly QueuedPod[]): Map<string, number> =>
@@ -47,7 +47,7 @@ const attemptsBy = (waiters: readonly QueuedPod[]): Map<string, number> =>
 
 /** The effects of one batch. `isCurrent` returns true while this node leads in the term of the batch. */
 export class SchedulingBatchEffects {
-  readonly decisions: SchedulingBatchWrites = { bindings: [], evictions: [], notes: [] };
+  readonly decisions: SchedulingBatchWrites = { bindings: [], evictions: [], statusWrites: [] };
   readonly #setup: SchedulingPassSetup;
   readonly #attempts: ReadonlyMap<string, number>;
   readonly #isCurrent: () => boolean;
@@ -64,7 +64,7 @@ export class SchedulingBatchEffects {
     decided: readonly SchedulingDecision[] | undefined,
     seconds: number,
   ): void {
-    const { queue, count } = this.#setup;
+    const { queue, recordAttempt } = this.#setup;
     const isPlaced = (info: PodInfo, index: number): boolean =>
       decided?.[index]?.node !== undefined && this.#isSame(info);
     const isGang = pods.length > 1;
@@ -77,12 +77,12 @@ export class SchedulingBatchEffects {
     const isHeld = isGang && pods.filter(isBindable).length < needed;
     for (const [index, info] of pods.entries()) {
       const { node, refused } = decided?.[index] ?? {};
-      if (node === undefined) count(profile.name, 'unschedulable', { seconds });
+      if (node === undefined) recordAttempt(profile.name, 'unschedulable', { seconds });
       else {
         // A Pod that waits for its volumes or its group is scheduled again later, and its scheduling time is recorded
         // then.
         const isBinding = this.#isCurrent() && !isBroken && !isHeld && isBindable(info, index);
-        count(profile.name, 'scheduled', { seconds, ...(isBinding && { sinceCreated: this.#ageOf(info) }) });
+        recordAttempt(profile.name, 'scheduled', { seconds, ...(isBinding && { sinceCreated: this.#ageOf(info) }) });
       }
       if (!this.#isCurrent() || !this.#isSame(info)) this.#drop(info, refused);
       else if (isBroken) {
@@ -145,7 +145,7 @@ export class SchedulingBatchEffects {
       return;
     }
     // The Pod's volumes must be bound first. Each volume that becomes bound requeues the Pod at once.
-    this.decisions.notes.push(...watch.storage.choose(undecided, node));
+    this.decisions.statusWrites.push(...watch.storage.choose(undecided, node));
     watch.snapshot.removePod(info.key);
     watch.snapshot.nominate(info, node);
     queue.backOff(info, this.#attemptsOf(info.key));
@@ -154,7 +154,7 @@ export class SchedulingBatchEffects {
   #refuse(info: PodInfo, refused: UnschedulableResult, profile: PodGroupWithProfile['profile']): void {
     const { watch, queue, binder, clock } = this.#setup;
     const { snapshot, storage } = watch;
-    const { evictions, notes } = this.decisions;
+    const { evictions, statusWrites } = this.decisions;
     const { message, nominated } = refused;
     const known = [...profile.filters, gangSchedulingPlugin];
     // A policy's filter does not declare which changes matter to it, so any change requeues the Pod.
@@ -163,8 +163,8 @@ export class SchedulingBatchEffects {
     storage.tryAgain(info.claims);
     binder.record(info.pod, { type: 'Warning', reason: 'FailedScheduling', message });
     if (message.includes(CLAIM_NOT_ON_NODE_REASON) && snapshot.devices)
-      notes.push(...buildClaimReleaseWrites(info, snapshot.devices));
-    notes.push(...[waitingWrite(info.pod, message, nominated, clock.wallMs()) ?? []].flat());
+      statusWrites.push(...buildClaimReleaseWrites(info, snapshot.devices));
+    statusWrites.push(...[waitingWrite(info.pod, message, nominated, clock.wallMs()) ?? []].flat());
     for (const key of refused.victims ?? []) {
       const victim = snapshot.podAt(key);
       if (victim !== undefined) evictions.push({ victim: victim.info, by: info, node: victim.node });
@@ -188,21 +188,21 @@ export class SchedulingBatchEffects {
       if (pod === undefined || other.priority >= info.priority || nominatedNodeName !== node) continue;
       watch.snapshot.denominate(other.key);
       const object: Pod = { ...pod, status };
-      this.decisions.notes.push({ verb: 'update', resource: PODS_RESOURCE, subresource: 'status', object });
+      this.decisions.statusWrites.push({ verb: 'update', resource: PODS_RESOURCE, subresource: 'status', object });
       queue.backOff(other, 0);
     }
   }
 
   /** Discards a decision that is no longer valid, because the Pod is gone or this node is no longer the leader. */
   #drop(info: PodInfo, refused: UnschedulableResult | undefined): void {
-    const { watch, queue, deciding } = this.#setup;
+    const { watch, queue, schedulingContext } = this.#setup;
     watch.restore(info.key);
     watch.snapshot.denominate(info.key);
     queue.changed({ type: 'anything' });
     for (const key of refused?.victims ?? []) {
       const victim = watch.snapshot.podAt(key);
       if (victim === undefined) continue;
-      deciding.going.delete(victim.info.uid);
+      schedulingContext.pendingVictims.delete(victim.info.uid);
       watch.snapshot.node(victim.node)?.changed();
     }
   }
@@ -210,7 +210,7 @@ export class SchedulingBatchEffects {
 
 /** Called after the evictions were written or abandoned. Victims that are not terminating may be chosen again. */
 export function releasePreemptionVictims(
-  { watch, deciding }: SchedulingPassSetup,
+  { watch, schedulingContext }: SchedulingPassSetup,
   evictions: readonly PreemptionEviction[],
 ): void {
   const { snapshot } = watch;
@@ -218,8 +218,8 @@ export function releasePreemptionVictims(
     const info = snapshot.podAt(victim.key)?.info;
     // The scheduler keeps counting this eviction against the PodDisruptionBudget until the budget's status includes it.
     if (info?.isEnding === true && info.uid === victim.uid)
-      deciding.going.set(victim.uid, { info, revision: Number(info.pod.metadata.resourceVersion) });
-    else deciding.going.delete(victim.uid);
+      schedulingContext.pendingVictims.set(victim.uid, { info, revision: Number(info.pod.metadata.resourceVersion) });
+    else schedulingContext.pendingVictims.delete(victim.uid);
     snapshot.node(node)?.changed();
   }
 }

@@ -35,7 +35,7 @@ export interface SchedulingPass {
 }
 
 export function createSchedulingPass(setup: SchedulingPassSetup): SchedulingPass {
-  const { watch, queue, binder, count } = setup;
+  const { watch, queue, binder, recordAttempt } = setup;
   const inFlight = new InFlightBindings(setup.log);
   const pauses = createPauses(setup);
   /** Returns true while the leader term of the bindings in flight is still current. */
@@ -58,19 +58,19 @@ export function createSchedulingPass(setup: SchedulingPassSetup): SchedulingPass
     }
   };
 
-  const send = (bindings: readonly PodBinding[], errand: Omit<LeaderWriteContext, 'doubted'>) => {
+  const send = (bindings: readonly PodBinding[], writeContext: Omit<LeaderWriteContext, 'doubted'>) => {
     const failed = ({ info, node, attempts }: PodBinding) => {
-      count(info.pod.spec?.schedulerName ?? DEFAULT_PROFILE, 'error');
+      recordAttempt(info.pod.spec?.schedulerName ?? DEFAULT_PROFILE, 'error');
       // Check the uid: a new Pod of the same name may have its own placement by now.
       if (watch.snapshot.podAt(info.key)?.info.uid === info.uid) watch.forgetAssumed(info.key);
       // Other Pods may have been rejected because of the capacity that this Pod held.
       queue.changed({ type: 'podGone', pod: info, node });
-      if (errand.isCurrent() && watch.pod(info.key)?.metadata.uid === info.uid) queue.backOff(info, attempts);
+      if (writeContext.isCurrent() && watch.pod(info.key)?.metadata.uid === info.uid) queue.backOff(info, attempts);
     };
     const [withClaims, others] = partition(bindings, ({ info }) => info.devices.length > 0);
-    if (others.length > 0) inFlight.send((doubted) => binder.bind(others, { ...errand, doubted }, failed));
+    if (others.length > 0) inFlight.send((doubted) => binder.bind(others, { ...writeContext, doubted }, failed));
     if (withClaims.length > 0)
-      inFlight.send((doubted) => bindWithClaims(setup, withClaims, { ...errand, doubted }, failed));
+      inFlight.send((doubted) => bindWithClaims(setup, withClaims, { ...writeContext, doubted }, failed));
   };
 
   return {
@@ -80,9 +80,9 @@ export function createSchedulingPass(setup: SchedulingPassSetup): SchedulingPass
       isSameOffice = isCurrent;
       while (isCurrent() && queue.hasReady) {
         const waiters = queue.take(binder.batchSize(BINDINGS_PER_BATCH));
-        const { bindings, notes, evictions } = await decideAll(waiters, isCurrent);
+        const { bindings, statusWrites, evictions } = await decideAll(waiters, isCurrent);
         send(bindings, { term, isCurrent });
-        await binder.report(notes, term);
+        await binder.report(statusWrites, term);
         if (evictions.length > 0) {
           await binder.evict(evictions, term);
           // From here on the cache shows the victims as terminating.
@@ -96,8 +96,8 @@ export function createSchedulingPass(setup: SchedulingPassSetup): SchedulingPass
 }
 
 /** Creates the function that yields to the event loop once scheduling has used up a time slice. */
-function createPauses({ clock, deciding }: SchedulingPassSetup): { begin: () => void; between: YieldIfDue } {
-  const { search } = deciding;
+function createPauses({ clock, schedulingContext }: SchedulingPassSetup): { begin: () => void; between: YieldIfDue } {
+  const { search } = schedulingContext;
   const slice = new TimeSlicer(clock, Infinity);
   const begin = (): void => {
     search.asked = 0;
@@ -118,11 +118,13 @@ function createPauses({ clock, deciding }: SchedulingPassSetup): { begin: () => 
 async function bindWithClaims(
   { claims, binder }: SchedulingPassSetup,
   bindings: readonly PodBinding[],
-  errand: LeaderWriteContext,
+  writeContext: LeaderWriteContext,
   failed: (binding: PodBinding) => void,
 ): Promise<void> {
-  const ready = await claims.reserve(bindings, errand, (binding, error) => binder.refused(binding, error, failed));
-  if (ready.length > 0) await binder.bind(ready, errand, failed);
+  const ready = await claims.reserve(bindings, writeContext, (binding, error) =>
+    binder.refused(binding, error, failed),
+  );
+  if (ready.length > 0) await binder.bind(ready, writeContext, failed);
 }
 
 function partition<T>(all: readonly T[], isFirst: (one: T) => boolean): [T[], T[]] {

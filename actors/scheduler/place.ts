@@ -16,7 +16,9 @@ import type { SchedulerStorageView } from './volume-needs.ts';
 
 export type PodPlacementResult = { node: string; message?: undefined } | { node?: undefined; message: string };
 
-export type NodeSearchResult = { node: NodeInfo; unfit?: undefined } | { node?: undefined; unfit: PodFitDiagnosis };
+export type NodeSearchResult =
+  | { node: NodeInfo; diagnosis?: undefined }
+  | { node?: undefined; diagnosis: PodFitDiagnosis };
 
 /**
  * In clusters with fewer nodes than this, all nodes are checked. In larger ones the search ends when enough nodes fit,
@@ -46,9 +48,12 @@ export function choosePodNode(
   const profile = profileOf(undefined);
   if (profile === undefined) throw new Error('there is no default profile');
   const snapshot = SchedulerSnapshot.of(nodes, storage === undefined ? {} : { storage });
-  const { node, unfit } = findBestNode(buildPodInfo(pod), snapshot, profile);
+  const { node, diagnosis } = findBestNode(buildPodInfo(pod), snapshot, profile);
   if (node !== undefined) return { node: node.name };
-  return { message: unfit.nodes === 0 ? formatFitError(unfit) : formatFitError(unfit, formatPreemptionError(unfit)) };
+  return {
+    message:
+      diagnosis.nodes === 0 ? formatFitError(diagnosis) : formatFitError(diagnosis, formatPreemptionError(diagnosis)),
+  };
 }
 
 export function findBestNode(
@@ -59,27 +64,27 @@ export function findBestNode(
 ): NodeSearchResult {
   const checks = prepareNodeFilters(pod, snapshot, profile, search);
   const { nodes } = snapshot;
-  const { obstacle, only, answers, by } = checks;
+  const { obstacle, only, resultCache, by } = checks;
   const refused = new Map<NodeInfo, NodeFilterFailure>();
-  const unfit = (refusals: PodFitDiagnosis['refusals']): PodFitDiagnosis => ({
+  const diagnosisOf = (failureCounts: PodFitDiagnosis['failureCounts']): PodFitDiagnosis => ({
     nodes: nodes.length,
-    refusals,
+    failureCounts,
     by,
     ...(obstacle === undefined ? {} : { obstacle }),
-    refusalOf: (node) => refused.get(node) ?? (only === undefined ? answers.refusalAt(node.slot) : undefined),
+    failureOf: (node) => refused.get(node) ?? (only === undefined ? resultCache.refusalAt(node.slot) : undefined),
   });
-  if (obstacle !== undefined) return { unfit: unfit(new Map()) };
+  if (obstacle !== undefined) return { diagnosis: diagnosisOf(new Map()) };
   // Prefer the node for which the Pod's volumes were provisioned, even if other nodes can access them too.
   const forVolumes = pod.claims.length > 0 ? snapshot.nominationOf(pod.key) : undefined;
   const expected = snapshot.node(pod.pod.status?.nominatedNodeName ?? forVolumes ?? '');
   if (expected !== undefined && (only === undefined || only.includes(expected.name))) {
     // Try the nominated node first: Pods were preempted there for this Pod, or the node was created for it.
-    const refusal = checks.refuse(expected) ?? filterWithNominatedPods(expected, pod, snapshot, checks);
-    if (refusal === undefined) return { node: expected };
+    const failure = checks.refuse(expected) ?? filterWithNominatedPods(expected, pod, snapshot, checks);
+    if (failure === undefined) return { node: expected };
   }
   const fits: NodeInfo[] = [];
-  const judge = (node: NodeInfo, refusal: NodeFilterFailure | undefined): void => {
-    const last = refusal ?? filterWithNominatedPods(node, pod, snapshot, checks);
+  const judge = (node: NodeInfo, failure: NodeFilterFailure | undefined): void => {
+    const last = failure ?? filterWithNominatedPods(node, pod, snapshot, checks);
     if (last === undefined) fits.push(node);
     else refused.set(node, last);
   };
@@ -92,33 +97,33 @@ export function findBestNode(
     search.asked += names.size;
     if (fits.length > 0) return { node: best({ pod, snapshot, profile, fits }, checks) };
     for (const node of nodes) if (!names.has(node.name)) refused.set(node, checks.refuse(node) ?? ELSEWHERE);
-    return { unfit: unfit(counted(refused.values())) };
+    return { diagnosis: diagnosisOf(counted(refused.values())) };
   }
   const wanted = feasibleNodesToFind(nodes.length, profile.percentageOfNodesToScore ?? search.percentageOfNodesToScore);
   const from = wanted < nodes.length ? search.next % nodes.length : 0;
   // Fast path: for most Pods, only the cached per-node filters apply.
   const isSimple = checks.isLocal && !snapshot.hasNominated;
-  const { asked, counts } = answers.scan(snapshot, from, (node) => {
+  const { asked, counts } = resultCache.scan(snapshot, from, (node) => {
     if (isSimple) fits.push(node);
-    else judge(node, checks.refuseBeyond(node));
+    else judge(node, checks.crossNodeFailureOf(node));
     return fits.length < wanted;
   });
   search.asked += asked;
   search.next = (from + asked) % Math.max(1, nodes.length);
   if (fits.length > 0) return { node: best({ pod, snapshot, profile, fits }, checks) };
-  const refusals = counted(refused.values());
+  const failureCounts = counted(refused.values());
   for (const [code, count] of counts.entries()) {
-    const answer = count > 0 ? answers.answerOf(code) : undefined;
+    const answer = count > 0 ? resultCache.answerOf(code) : undefined;
     if (answer === undefined) continue;
     checks.refusedBy(answer.by);
-    refusals.set(answer.refusal, (refusals.get(answer.refusal) ?? 0) + count);
+    failureCounts.set(answer.failure, (failureCounts.get(answer.failure) ?? 0) + count);
   }
-  return { unfit: unfit(refusals) };
+  return { diagnosis: diagnosisOf(failureCounts) };
 }
 
-function counted(refusals: Iterable<NodeFilterFailure>): Map<NodeFilterFailure, number> {
+function counted(failures: Iterable<NodeFilterFailure>): Map<NodeFilterFailure, number> {
   const counts = new Map<NodeFilterFailure, number>();
-  for (const refusal of refusals) counts.set(refusal, (counts.get(refusal) ?? 0) + 1);
+  for (const failure of failures) counts.set(failure, (counts.get(failure) ?? 0) + 1);
   return counts;
 }
 
@@ -132,11 +137,11 @@ export interface PreparedNodeFilters {
   readonly only: readonly string[] | undefined;
   /** The plugins that have rejected a node so far. */
   readonly by: ReadonlySet<string>;
-  readonly answers: NodeResultCache;
+  readonly resultCache: NodeResultCache;
   /** True if a node's result for this Pod cannot be affected by changes on other nodes. */
   readonly isLocal: boolean;
-  /** Runs the filters that depend on more than one node. `answers` has the results of the other filters. */
-  refuseBeyond(node: NodeInfo): NodeFilterFailure | undefined;
+  /** Runs the filters that depend on more than one node. `resultCache` has the results of the other filters. */
+  crossNodeFailureOf(node: NodeInfo): NodeFilterFailure | undefined;
   /** Adds a plugin to `by`. */
   refusedBy(plugin: string): void;
   /** Runs all filters on a node. `isWhatIf` bypasses the cache, for a node that is temporarily modified. */
@@ -156,15 +161,15 @@ export function prepareNodeFilters(
   search = new FeasibleNodeSearchState(),
 ): PreparedNodeFilters {
   const by = new Set<string>();
-  const answers = search.answersFor(pod, snapshot, profile);
+  const resultCache = search.answersFor(pod, snapshot, profile);
   const wide: { name: string; rule: NodeFilter }[] = [];
-  let { only } = answers;
+  let { only } = resultCache;
   let last: string | undefined;
   const refusedBy = (name: string) => {
     if (last !== name) by.add(name);
     last = name;
   };
-  const common = { by, answers, refusedBy, lastBy: () => last };
+  const common = { by, resultCache, refusedBy, lastBy: () => last };
   for (const plugin of profile.filters) {
     const rule = plugin.remembered?.includes('filter') === true ? undefined : plugin.filter?.(pod, snapshot);
     if (rule === undefined) continue;
@@ -176,18 +181,18 @@ export function prepareNodeFilters(
         only,
         isLocal: false,
         refuse: () => undefined,
-        refuseBeyond: () => undefined,
+        crossNodeFailureOf: () => undefined,
       };
     }
     only ??= rule.only;
     if (rule.refuse !== undefined) wide.push({ name: plugin.name, rule });
   }
-  const refuseBeyond = (node: NodeInfo): NodeFilterFailure | undefined => {
+  const crossNodeFailureOf = (node: NodeInfo): NodeFilterFailure | undefined => {
     for (const { name, rule } of wide) {
-      const refusal = rule.refuse?.(node);
-      if (refusal === undefined) continue;
+      const failure = rule.refuse?.(node);
+      if (failure === undefined) continue;
       refusedBy(name);
-      return refusal;
+      return failure;
     }
     return undefined;
   };
@@ -195,12 +200,12 @@ export function prepareNodeFilters(
     ...common,
     only,
     isLocal: wide.length === 0,
-    refuseBeyond,
+    crossNodeFailureOf,
     refuse(node, isWhatIf = false) {
-      const answer = isWhatIf ? answers.ask(node) : answers.of(node);
-      if (answer === undefined) return refuseBeyond(node);
+      const answer = isWhatIf ? resultCache.ask(node) : resultCache.of(node);
+      if (answer === undefined) return crossNodeFailureOf(node);
       refusedBy(answer.by);
-      return answer.refusal;
+      return answer.failure;
     },
   };
 }
@@ -245,13 +250,13 @@ interface Choice {
 /** No score outweighs it, so a degraded machine gets only the Pods that fit nowhere else. */
 const DEGRADED_PENALTY = 2 ** 40;
 
-function best(choice: Choice, { answers }: PreparedNodeFilters): NodeInfo {
+function best(choice: Choice, { resultCache }: PreparedNodeFilters): NodeInfo {
   const { fits } = choice;
   const [first] = fits;
   if (first === undefined) throw new Error('no node to choose from');
   if (fits.length === 1) return first;
   const totals = new Float64Array(fits.length);
-  for (let i = 0; i < fits.length; i += 1) totals[i] = answers.pointsOf((fits[i] as NodeInfo).slot);
+  for (let i = 0; i < fits.length; i += 1) totals[i] = resultCache.pointsOf((fits[i] as NodeInfo).slot);
   eachScore(choice, 'not remembered', (_name, scores, weight) => {
     for (let i = 0; i < scores.length; i += 1) totals[i] = (totals[i] ?? 0) + weight * (scores[i] ?? 0);
   });

@@ -66,7 +66,7 @@ export interface PodPlacer {
 
 export function createPodPlacer(setup: {
   watch: SchedulerClusterWatch;
-  deciding: Omit<SchedulingContext, 'budgets'>;
+  schedulingContext: Omit<SchedulingContext, 'budgets'>;
   clock: Clock;
   log: Log;
   policies?: UserPolicyRunner | undefined;
@@ -75,7 +75,7 @@ export function createPodPlacer(setup: {
   /** Called when the policy for this scheduler name has changed. */
   onPolicy: (schedulerName: string) => void;
 }): PodPlacer {
-  const { watch, deciding, policies, files = {}, onPolicy } = setup;
+  const { watch, schedulingContext, policies, files = {}, onPolicy } = setup;
   const { snapshot, storage } = watch;
   const profiles = profilesWith(setup.settings?.binPackingWeights);
   const slotOf = (file: string | undefined, mode: 'live' | 'shadow') =>
@@ -88,8 +88,8 @@ export function createPodPlacer(setup: {
           storage,
           file,
           mode,
-          budgets: () => budgetsAfterEvictions(watch.budgets(), deciding.going),
-          percentageOfNodesToScore: deciding.search.percentageOfNodesToScore,
+          budgets: () => budgetsAfterEvictions(watch.budgets(), schedulingContext.pendingVictims),
+          percentageOfNodesToScore: schedulingContext.search.percentageOfNodesToScore,
           onDevices: watch.onDevices,
           ...(mode === 'live' ? { onReady: onPolicy } : {}),
         });
@@ -98,7 +98,7 @@ export function createPodPlacer(setup: {
   const shadow = shadowSlot === undefined ? undefined : new Shadow(shadowSlot);
   const slots = [live, shadowSlot].filter((slot) => slot !== undefined);
 
-  const current = (): SchedulingContext => ({ ...deciding, budgets: watch.budgets() });
+  const current = (): SchedulingContext => ({ ...schedulingContext, budgets: watch.budgets() });
 
   const byPolicy = async (
     groups: readonly PodGroupWithProfile[],
@@ -186,10 +186,10 @@ function refuseAfterError(
 
 async function byDefault(
   group: PodGroupWithProfile,
-  deciding: SchedulingContext,
+  schedulingContext: SchedulingContext,
   between: YieldIfDue,
 ): Promise<SchedulingDecision[]> {
-  const steps = schedulePodGroupInSteps(group, group.profile, deciding);
+  const steps = schedulePodGroupInSteps(group, group.profile, schedulingContext);
   for (let step = steps.next(); ; step = steps.next()) {
     if (step.done === true) return step.value;
     const pause = between();

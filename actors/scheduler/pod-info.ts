@@ -39,8 +39,8 @@ export interface PodInfo extends SelectablePod {
    * created from its template.
    */
   readonly devices: readonly { readonly name: string; readonly claim: string | undefined }[];
-  readonly near: readonly AffinityTerm[];
-  readonly apart: readonly AffinityTerm[];
+  readonly affinityTerms: readonly AffinityTerm[];
+  readonly antiAffinityTerms: readonly AffinityTerm[];
   readonly preferred: readonly WeightedAffinityTerm[];
 }
 
@@ -76,8 +76,8 @@ export function buildPodInfo(pod: Pod): PodInfo {
     hostPorts,
     claims: (spec?.volumes ?? NONE).length === 0 ? NONE : volumeClaimNamesOf(pod).map((name) => `${namespace}/${name}`),
     devices: (spec?.resourceClaims ?? NONE).length === 0 ? NONE : deviceClaimsOf(pod),
-    near: terms(podAffinity?.requiredDuringSchedulingIgnoredDuringExecution),
-    apart: terms(podAntiAffinity?.requiredDuringSchedulingIgnoredDuringExecution),
+    affinityTerms: terms(podAffinity?.requiredDuringSchedulingIgnoredDuringExecution),
+    antiAffinityTerms: terms(podAntiAffinity?.requiredDuringSchedulingIgnoredDuringExecution),
     preferred: wishes ? NONE : [...weighted(1, podAffinity), ...weighted(-1, podAntiAffinity)],
   };
 }

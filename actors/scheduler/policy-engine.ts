@@ -120,10 +120,10 @@ export function createEngine(exported: unknown): UserPolicyEvaluator {
       const asked = { percentageOfNodesToScore, ...profile };
       follow(changes);
       for (const { pod, node } of nominated) snapshot.nominate(buildPodInfo(pod), node);
-      const deciding = { snapshot, search, budgets, going: new Map<string, PreemptionVictim>() };
+      const schedulingContext = { snapshot, search, budgets, pendingVictims: new Map<string, PreemptionVictim>() };
       const answers = groups.map(({ pods, ...group }) => {
         try {
-          return { decisions: schedulePodGroup({ ...group, pods: pods.map(buildPodInfo) }, asked, deciding) };
+          return { decisions: schedulePodGroup({ ...group, pods: pods.map(buildPodInfo) }, asked, schedulingContext) };
         } catch (error) {
           return { error: errorMessageOf(error) };
         }

@@ -27,11 +27,11 @@ export interface PreemptionVictim {
 
 export interface PreemptionRequest {
   readonly pod: PodInfo;
-  readonly unfit: PodFitDiagnosis;
+  readonly diagnosis: PodFitDiagnosis;
   readonly snapshot: SchedulerSnapshot;
   readonly profile: SchedulerProfile;
   readonly budgets: readonly PodDisruptionBudget[];
-  readonly going: ReadonlyMap<string, PreemptionVictim>;
+  readonly pendingVictims: ReadonlyMap<string, PreemptionVictim>;
   /**
    * The search state, which determines the first node to try, so that victims are not always taken from the same nodes.
    */
@@ -46,13 +46,13 @@ export interface PreemptionResult {
 /** The reason why this Pod may not preempt others; undefined if it may. */
 export function preemptionIneligibleReason(
   pod: PodInfo,
-  unfit: PodFitDiagnosis,
+  diagnosis: PodFitDiagnosis,
   snapshot: SchedulerSnapshot,
 ): string | undefined {
   if (pod.pod.spec?.preemptionPolicy === 'Never') return 'not eligible due to preemptionPolicy=Never.';
   const node = snapshot.node(nodeWithTerminatingVictims(pod, snapshot) ?? '');
   // Do not wait for a nominated node that could not run the Pod even after its terminating Pods are gone.
-  const isMakingRoom = node !== undefined && unfit.refusalOf(node)?.unresolvable !== true;
+  const isMakingRoom = node !== undefined && diagnosis.failureOf(node)?.unresolvable !== true;
   return isMakingRoom ? 'not eligible due to a terminating pod on the nominated node.' : undefined;
 }
 
@@ -73,14 +73,14 @@ function isPreempted({ isEnding, pod }: PodInfo): boolean {
 }
 
 export function findPreemptionVictims(request: PreemptionRequest): PreemptionResult | undefined {
-  const { pod, unfit, snapshot, profile, search, budgets } = request;
-  if (unfit.refusals.keys().every(({ unresolvable }) => unresolvable)) return undefined;
+  const { pod, diagnosis, snapshot, profile, search, budgets } = request;
+  if (diagnosis.failureCounts.keys().every(({ unresolvable }) => unresolvable)) return undefined;
   const { nodes, slots } = snapshot;
   const checks = prepareNodeFilters(pod, snapshot, profile, search);
-  const { answers } = checks;
+  const { resultCache } = checks;
   // A candidate found for an equivalent Pod stays valid until the node changes, unless budgets or other nodes affect
   // it.
-  const allowances = allowancesOf(budgets, request.going);
+  const allowances = allowancesOf(budgets, request.pendingVictims);
   const remembers = checks.isLocal && budgets.length === 0 && checks.only === undefined;
   const most = Math.max(CANDIDATES_MIN, Math.floor((nodes.length * CANDIDATES_PERCENT) / 100));
   let best: PreemptionCandidate | undefined;
@@ -90,11 +90,11 @@ export function findPreemptionVictims(request: PreemptionRequest): PreemptionRes
     const at = (search.next + i) % nodes.length;
     const slot = slots[at] as number;
     let one: PreemptionCandidate | undefined;
-    if (remembers && answers.isTried(slot)) one = answers.candidateAt(slot);
+    if (remembers && resultCache.isTried(slot)) one = resultCache.candidateAt(slot);
     else {
       const node = nodes[at] as NodeInfo;
-      if (unfit.refusalOf(node)?.unresolvable === false) one = tryNode(node, checks, request, allowances);
-      if (remembers && !snapshot.isNominated(node.name)) answers.setCandidate(slot, one);
+      if (diagnosis.failureOf(node)?.unresolvable === false) one = tryNode(node, checks, request, allowances);
+      if (remembers && !snapshot.isNominated(node.name)) resultCache.setCandidate(slot, one);
     }
     if (one === undefined) continue;
     if (found === 0) skipped = i;
@@ -109,7 +109,7 @@ export function findPreemptionVictims(request: PreemptionRequest): PreemptionRes
 function tryNode(
   node: NodeInfo,
   checks: PreparedNodeFilters,
-  { pod, snapshot, going }: PreemptionRequest,
+  { pod, snapshot, pendingVictims }: PreemptionRequest,
   allowances: Allowances,
 ): PreemptionCandidate | undefined {
   const lower = node.pods.filter((other) => other.priority < pod.priority);
@@ -124,7 +124,7 @@ function tryNode(
     const victims: PodInfo[] = [];
     let violations = 0;
     // Evicting a Pod that is already terminating costs nothing.
-    const staying = lower.filter((other) => !other.isEnding && !going.has(other.uid)).toSorted(byImportance);
+    const staying = lower.filter((other) => !other.isEnding && !pendingVictims.has(other.uid)).toSorted(byImportance);
     const { violating, others } = splitByBudgets(staying, allowances);
     // Add the Pods back one by one, and keep each if the new Pod still fits. Pods protected by a budget come first,
     // then the more important ones.
@@ -161,10 +161,10 @@ type Allowances = ReadonlyMap<PodDisruptionBudget, number>;
  */
 function allowancesOf(
   budgets: readonly PodDisruptionBudget[],
-  going: ReadonlyMap<string, PreemptionVictim>,
+  pendingVictims: ReadonlyMap<string, PreemptionVictim>,
 ): Allowances {
   const left = new Map(budgets.map((budget) => [budget, budget.status?.disruptionsAllowed ?? 0]));
-  for (const { info, revision = Infinity } of going.values())
+  for (const { info, revision = Infinity } of pendingVictims.values())
     for (const [budget, allowed] of left)
       if (Number(budget.metadata.resourceVersion ?? 0) < revision && isCountedBy(budget, info))
         left.set(budget, allowed - 1);
@@ -172,15 +172,15 @@ function allowancesOf(
 }
 
 /**
- * Returns the PodDisruptionBudgets with disruptionsAllowed reduced by the pending evictions in `going`, for callers
+ * Returns the PodDisruptionBudgets with disruptionsAllowed reduced by the pending evictions in `pendingVictims`, for callers
  * that do not track pending evictions.
  */
 export function budgetsAfterEvictions(
   budgets: readonly PodDisruptionBudget[],
-  going: ReadonlyMap<string, PreemptionVictim>,
+  pendingVictims: ReadonlyMap<string, PreemptionVictim>,
 ): readonly PodDisruptionBudget[] {
-  if (going.size === 0) return budgets;
-  return [...allowancesOf(budgets, going)].map(([budget, disruptionsAllowed]) => ({
+  if (pendingVictims.size === 0) return budgets;
+  return [...allowancesOf(budgets, pendingVictims)].map(([budget, disruptionsAllowed]) => ({
     ...budget,
     status: { ...budget.status, disruptionsAllowed },
   }));

@@ -16,8 +16,8 @@ export function placeReplacementOf(pod: Pod, snapshot: SchedulerSnapshot): strin
     status: {},
     spec: { ...spec, volumes: volumes.filter((one) => !one.ephemeral) },
   });
-  const { node, unfit } = findBestNode(info, snapshot, profile);
-  if (node === undefined) return formatFitError(unfit).replace(/\.$/, '');
+  const { node, diagnosis } = findBestNode(info, snapshot, profile);
+  if (node === undefined) return formatFitError(diagnosis).replace(/\.$/, '');
   snapshot.place(info, node.name);
   return undefined;
 }

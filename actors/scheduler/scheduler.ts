@@ -104,11 +104,11 @@ export interface Scheduler {
 function queueFeed(setup: {
   queue: SchedulingQueue;
   snapshot: () => SchedulerSnapshot;
-  going: Map<string, PreemptionVictim>;
+  pendingVictims: Map<string, PreemptionVictim>;
   /** Returns true if this scheduler places the Pod now. */
   isWanted: (pod: Pod) => boolean;
 }): SchedulerWatchHandlers {
-  const { queue, snapshot, going, isWanted } = setup;
+  const { queue, snapshot, pendingVictims, isWanted } = setup;
   return {
     onWaiting(pod, isNews) {
       const info = buildPodInfo(pod);
@@ -126,7 +126,7 @@ function queueFeed(setup: {
     },
     onChange(change) {
       const { type } = change;
-      if (type === 'podGone') going.delete(change.pod.uid);
+      if (type === 'podGone') pendingVictims.delete(change.pod.uid);
       if (type === 'storage' && change.claim !== undefined) {
         const { claim } = change;
         queue.retryNow(({ claims }) => claims.includes(claim));
@@ -164,13 +164,22 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
     });
   };
   const queue = new SchedulingQueue(clock, wake);
-  const going = new Map<string, PreemptionVictim>();
+  const pendingVictims = new Map<string, PreemptionVictim>();
   const watch: SchedulerClusterWatch = createSchedulerClusterWatch(
     setup.cache ?? createServerCache(setup),
-    queueFeed({ queue, snapshot: () => watch.snapshot, going, isWanted: (pod) => term !== 0 && isPending(pod) }),
+    queueFeed({
+      queue,
+      snapshot: () => watch.snapshot,
+      pendingVictims,
+      isWanted: (pod) => term !== 0 && isPending(pod),
+    }),
     setup.wholeCopies,
   );
-  const deciding = { snapshot: watch.snapshot, search: new FeasibleNodeSearchState(setup.settings), going };
+  const schedulingContext = {
+    snapshot: watch.snapshot,
+    search: new FeasibleNodeSearchState(setup.settings),
+    pendingVictims,
+  };
   /**
    * Returns true if the Pod waits for this scheduler: it names one of its profiles, has no node and no scheduling
    * gates, and is not terminating.
@@ -187,7 +196,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
   };
   const placer: PodPlacer = createPodPlacer({
     watch,
-    deciding,
+    schedulingContext,
     clock,
     log,
     policies: setup.policies,
@@ -198,9 +207,20 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
       queue.changed({ type: 'anything' });
     },
   });
-  const count = exportSchedulerMetrics(setup.metrics, { queue, policies: () => placer.report() });
+  const recordAttempt = exportSchedulerMetrics(setup.metrics, { queue, policies: () => placer.report() });
   const claims = createResourceClaimWriter({ ...setup, log, devices: watch.snapshot.devices ?? new DeviceTracker() });
-  const pass = createSchedulingPass({ watch, queue, binder, claims, placer, deciding, clock, log, isPending, count });
+  const pass = createSchedulingPass({
+    watch,
+    queue,
+    binder,
+    claims,
+    placer,
+    schedulingContext,
+    clock,
+    log,
+    isPending,
+    recordAttempt,
+  });
 
   const stop = () => {
     run += 1;

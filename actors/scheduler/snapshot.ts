@@ -344,8 +344,8 @@ export class SchedulerSnapshot {
   #podChanged(node: NodeInfo, pod: PodInfo, by: 1 | -1): void {
     this.#counts.podChanged(node, pod, by);
     this.#siblings.podChanged(node, pod, by);
-    for (const term of pod.apart) this.#repelling.changed(node, term, 1, by);
-    for (const term of pod.near) this.#preferring.changed(node, term, 1, by);
+    for (const term of pod.antiAffinityTerms) this.#repelling.changed(node, term, 1, by);
+    for (const term of pod.affinityTerms) this.#preferring.changed(node, term, 1, by);
     for (const { term, weight } of pod.preferred) this.#preferring.changed(node, term, weight, by);
     for (const claim of pod.claims) {
       const users = this.usersOfClaim(claim) + by;

@@ -48,14 +48,14 @@ export interface Metrics {
    * samples are appended. `from` is the first index whose name the caller does not have yet. When a series is removed,
    * all remaining samples get new indexes, above those used before.
    */
-  figures(from: number): MetricSampleSnapshot;
+  sampleSnapshot(from: number): MetricSampleSnapshot;
   /**
    * Returns the changes since the last call, to be added to the metrics of another process. Gauges that `onCollect`
    * sets are included only after `collect`.
    */
-  counted(): MetricSeriesDelta[];
+  seriesDeltas(): MetricSeriesDelta[];
   /** Adds the changes that another process has reported. */
-  add(counted: readonly MetricSeriesDelta[]): void;
+  add(deltas: readonly MetricSeriesDelta[]): void;
 }
 
 /** The changes of one series. */
@@ -109,7 +109,7 @@ export function createMetrics(options: { seriesMax?: number } = {}): Metrics {
   const families = new Map<string, Family>();
   const collectors: (() => void)[] = [];
   const places: Places = { first: 0, order: [] };
-  /** The values that `counted` has already reported. */
+  /** The values that `seriesDeltas` has already reported. */
   const reported = new WeakMap<Series, Pick<Series, 'value' | 'count' | 'buckets'>>();
 
   const register = (family: Omit<Family, 'series' | 'places'>): Metric => {
@@ -134,13 +134,13 @@ export function createMetrics(options: { seriesMax?: number } = {}): Metrics {
         .map((family) => textOf(family))
         .join('');
     },
-    figures(from) {
+    sampleSnapshot(from) {
       collectAll();
       return figuresOf(places, from);
     },
-    counted: () => places.order.flatMap((one) => changeOf(one, reported) ?? []),
-    add(counted) {
-      for (const { labels, value, count, buckets, ...family } of counted) {
+    seriesDeltas: () => places.order.flatMap((one) => changeOf(one, reported) ?? []),
+    add(deltas) {
+      for (const { labels, value, count, buckets, ...family } of deltas) {
         register(family);
         const series = seriesOf(families.get(family.name)!, labels, seriesMax);
         series.value += value;

@@ -21,15 +21,15 @@ export class EventLoopTurnQueue {
   }
 
   /**
-   * Calls `goOn` immediately if there is budget left, and queues it otherwise. The budget is renewed only when it is
+   * Calls `resume` immediately if there is budget left, and queues it otherwise. The budget is renewed only when it is
    * used up, because renewing it takes a turn.
    */
-  take(goOn: () => void): void {
+  take(resume: () => void): void {
     if (this.#taken < this.#perTurn && this.#next === this.#waiting.length) {
       this.#taken += 1;
-      goOn();
+      resume();
     } else {
-      this.#waiting.push(goOn);
+      this.#waiting.push(resume);
       this.#schedule();
     }
   }

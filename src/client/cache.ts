@@ -131,7 +131,7 @@ export function createServerCache(setup: CacheSetup): ServerCache {
 /** The single cached copy of a resource, which all its views read. */
 class Source {
   readonly resource: ResourceRef;
-  readonly copy: IndexedObjectCache<KubeObject>;
+  readonly cache: IndexedObjectCache<KubeObject>;
   readonly informer: Informer<KubeObject>;
   readonly #end: () => void;
   /** The objects that are cached with all fields. For all other objects only the metadata is cached. */
@@ -141,13 +141,13 @@ class Source {
   constructor(setup: CacheSetup, resource: ResourceRef, end: () => void) {
     this.resource = resource;
     this.#end = end;
-    this.copy = new IndexedObjectCache(createHandlerErrorLogger({ ...setup, resource }));
+    this.cache = new IndexedObjectCache(createHandlerErrorLogger({ ...setup, resource }));
     const options = {
       isLean: true,
       metadataOnly: () => this.#metadataOnly(),
       keep: (object: KubeObject) => this.#keep(object),
     };
-    this.informer = createInformer({ ...setup, resource, options, copy: this.copy });
+    this.informer = createInformer({ ...setup, resource, options, cache: this.cache });
   }
 
   hold(what: 'all' | Only<KubeObject>): void {
@@ -188,7 +188,7 @@ class Source {
 class View<T extends KubeObject> implements Informer<T> {
   readonly resource: ResourceRef;
   readonly #source: Source;
-  readonly #copy: IndexedObjectCache<T>;
+  readonly #cache: IndexedObjectCache<T>;
   readonly #indices: Record<string, IndexFunction<T>>;
   readonly #only: Only<T> | undefined;
   readonly #removals = new Set<() => void>();
@@ -198,11 +198,11 @@ class View<T extends KubeObject> implements Informer<T> {
     this.#source = source;
     this.resource = source.resource;
     // The cast is safe: this view either reads complete objects or has the metadata-only type.
-    this.#copy = source.copy as unknown as IndexedObjectCache<T>;
+    this.#cache = source.cache as unknown as IndexedObjectCache<T>;
     this.#indices = indices;
     this.#only = only;
-    for (const keysOf of Object.values(indices)) this.#copy.addIndex(keysOf);
-    if (only !== undefined) this.#copy.addIndex(only.index);
+    for (const keysOf of Object.values(indices)) this.#cache.addIndex(keysOf);
+    if (only !== undefined) this.#cache.addIndex(only.index);
   }
 
   start(): void {
@@ -236,28 +236,28 @@ class View<T extends KubeObject> implements Informer<T> {
   }
 
   get(namespace: string | undefined, name: string): T | undefined {
-    const object = this.#copy.get(namespacedCacheKey(namespace, name));
+    const object = this.#cache.get(namespacedCacheKey(namespace, name));
     return object !== undefined && this.#has(object) ? object : undefined;
   }
 
   list(): T[] {
-    return this.#only === undefined ? this.#copy.list() : this.#copy.byIndex(this.#only.index, this.#only.key);
+    return this.#only === undefined ? this.#cache.list() : this.#cache.byIndex(this.#only.index, this.#only.key);
   }
 
   byIndex(index: string, key: string): T[] {
     const keysOf = this.#indices[index];
     assert(keysOf !== undefined, `there is no index '${index}' of ${this.resource.resource}`);
-    const found = this.#copy.byIndex(keysOf, key);
+    const found = this.#cache.byIndex(keysOf, key);
     return this.#only === undefined ? found : found.filter((object) => this.#has(object));
   }
 
   withLabels(namespace: string, labels: Record<string, string>): T[] {
-    const found = this.#copy.withLabels(namespace, labels);
+    const found = this.#cache.withLabels(namespace, labels);
     return this.#only === undefined ? found : found.filter((object) => this.#has(object));
   }
 
   onChange(handler: ChangeHandler<T>): () => void {
-    const end = this.#copy.onChange(this.#only === undefined ? handler : this.#selected(handler));
+    const end = this.#cache.onChange(this.#only === undefined ? handler : this.#selected(handler));
     this.#removals.add(end);
     return () => {
       this.#removals.delete(end);

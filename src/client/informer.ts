@@ -60,7 +60,7 @@ export interface InformerSetup<T extends KubeObject> {
   resource: ResourceRef;
   options?: InformerOptions<T>;
   /** The object cache to fill, if other readers share it. By default the informer has a private cache. */
-  copy?: IndexedObjectCache<T>;
+  cache?: IndexedObjectCache<T>;
 }
 
 export interface Informer<T extends KubeObject> {
@@ -120,7 +120,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
   readonly resource: ResourceRef;
   readonly #setup: InformerSetup<T>;
   readonly #log: Log;
-  readonly #copy: IndexedObjectCache<T>;
+  readonly #cache: IndexedObjectCache<T>;
   #revision = '';
   #synced = false;
   #waiting: (() => void)[] = [];
@@ -137,8 +137,8 @@ class Reflector<T extends KubeObject> implements Informer<T> {
     this.#setup = setup;
     this.resource = setup.resource;
     this.#log = setup.log.scope('informer');
-    this.#copy = setup.copy ?? new IndexedObjectCache(createHandlerErrorLogger(setup));
-    for (const keysOf of Object.values(setup.options?.indices ?? {})) this.#copy.addIndex(keysOf);
+    this.#cache = setup.cache ?? new IndexedObjectCache(createHandlerErrorLogger(setup));
+    for (const keysOf of Object.values(setup.options?.indices ?? {})) this.#cache.addIndex(keysOf);
   }
 
   start(): void {
@@ -183,24 +183,24 @@ class Reflector<T extends KubeObject> implements Informer<T> {
   }
 
   get(namespace: string | undefined, name: string): T | undefined {
-    return this.#copy.get(namespacedCacheKey(namespace, name));
+    return this.#cache.get(namespacedCacheKey(namespace, name));
   }
 
   list(): T[] {
-    return this.#copy.list();
+    return this.#cache.list();
   }
 
   byIndex(index: string, key: string): T[] {
     const keysOf = this.#setup.options?.indices?.[index];
-    return keysOf === undefined ? [] : this.#copy.byIndex(keysOf, key);
+    return keysOf === undefined ? [] : this.#cache.byIndex(keysOf, key);
   }
 
   withLabels(namespace: string, labels: Record<string, string>): T[] {
-    return this.#copy.withLabels(namespace, labels);
+    return this.#cache.withLabels(namespace, labels);
   }
 
   onChange(handler: ChangeHandler<T>): () => void {
-    return this.#copy.onChange(handler);
+    return this.#cache.onChange(handler);
   }
 
   #launch(run: number): void {
@@ -250,15 +250,15 @@ class Reflector<T extends KubeObject> implements Informer<T> {
     };
     const others = (): Promise<void> => new Promise((resolve) => this.#setup.clock.soon(resolve));
     for (const object of fresh.values()) {
-      this.#copy.put(object);
+      this.#cache.put(object);
       if (isSliceOver()) await others();
       if (run !== this.#run) return;
     }
     // Apply removals last; otherwise a reader that runs in between would see neither the old objects nor their
     // replacements.
-    for (const [key] of this.#copy.entries()) {
+    for (const [key] of this.#cache.entries()) {
       if (fresh.has(key)) continue;
-      this.#copy.drop(key);
+      this.#cache.drop(key);
       if (isSliceOver()) await others();
       if (run !== this.#run) return;
     }
@@ -309,8 +309,8 @@ class Reflector<T extends KubeObject> implements Informer<T> {
           continue;
         }
         this.#revision = event.object.metadata?.resourceVersion ?? this.#revision;
-        if (event.type === 'DELETED') this.#copy.drop(objectCacheKey(event.object), event.object);
-        else this.#copy.put(options?.keep?.(event.object) ?? event.object);
+        if (event.type === 'DELETED') this.#cache.drop(objectCacheKey(event.object), event.object);
+        else this.#cache.put(options?.keep?.(event.object) ?? event.object);
         this.#reached();
       }
     } catch (error) {

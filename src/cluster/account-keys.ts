@@ -23,7 +23,7 @@ export interface ServiceAccountKeys {
 export function createServiceAccountKeys(options: {
   crypto: Crypto;
   keys: NodeKeys;
-  records: Pick<ClusterRecords, 'sealedTrust' | 'access'>;
+  records: Pick<ClusterRecords, 'sealedTrust' | 'clientCertificates'>;
 }): ServiceAccountKeys {
   const { crypto, keys, records } = options;
   let known: { text: string; pems: string[]; facts: PublicKeyInfo[] } | undefined;
@@ -64,6 +64,6 @@ export function createServiceAccountKeys(options: {
       for (const pem of current().pems) if (await crypto.verifySignature(pem, bytes, signature)) return true;
       return false;
     },
-    isWithdrawn: (fingerprint) => records.access.isWithdrawn(fingerprint),
+    isWithdrawn: (fingerprint) => records.clientCertificates.isWithdrawn(fingerprint),
   };
 }

@@ -379,7 +379,11 @@ export async function issuePeerClientCredentials(
   const { clusterId } = await records.cluster();
   const leaf = await issuePeerClientCertificate(crypto, trust, name);
   const { fingerprint, record } = describeAccess(crypto, { ...leaf, trust });
-  await records.access.register(fingerprint, { ...record, madeMs: nowMs, ...(by === undefined ? {} : { by }) }, nowMs);
+  await records.clientCertificates.register(
+    fingerprint,
+    { ...record, madeMs: nowMs, ...(by === undefined ? {} : { by }) },
+    nowMs,
+  );
   return { ...leaf, name, clusterId, authorityPem: keys.trust.peer };
 }
 
@@ -407,7 +411,7 @@ export async function issueKubeconfigCredentials(
   const { group } = request;
   const limits = { ...(scope === undefined ? {} : { scope }), ...(group === undefined ? {} : { group }) };
   const made = { ...record, madeMs: nowMs, ...limits, ...(node === undefined ? {} : { node }) };
-  await records.access.register(fingerprint, made, nowMs);
+  await records.clientCertificates.register(fingerprint, made, nowMs);
   return { ...leaf, clusterName: 'kontiki', authorityPem: toPublicTrustBundle(trust).serving };
 }
 

@@ -160,7 +160,7 @@ async function withdrawCredentialsOf(
   { records, clock }: { records: ClusterRecords; clock: Clock },
 ): Promise<string> {
   const tokens = await records.tokens.withdrawOfNode(node);
-  const kubeconfigs = await records.access.withdrawOfNode(node, clock.wallMs());
+  const kubeconfigs = await records.clientCertificates.withdrawOfNode(node, clock.wallMs());
   const all = [...kubeconfigs.map(({ id }) => `kubeconfig ${id}`), ...tokens.map(({ id }) => `join token ${id}`)];
   return all.length === 0 ? '' : `\nits credentials are withdrawn, and so are all copies of them: ${all.join(', ')}`;
 }

@@ -71,7 +71,7 @@ export interface ClusterRecords {
   /** Returns one node's certificate report from the local state. */
   localReport(node: string): CertificateReport | undefined;
   tokens: JoinTokenRegistry;
-  access: ClientCertificateRegistry;
+  clientCertificates: ClientCertificateRegistry;
   nodes(): Promise<Map<string, NodeRecord>>;
   /**
    * Returns the Raft member name for a node that joins under this node name: its current member name, or a new member
@@ -113,7 +113,7 @@ export interface ClusterRecords {
   note(decision: MembershipDecision): Promise<void>;
   /** Returns the recorded membership decisions from the local state, oldest first. */
   localDecisions(): MembershipDecision[];
-  localFacts(): VoterPlacementConstraints;
+  localPlacementConstraints(): VoterPlacementConstraints;
   /**
    * Returns each node's reported API address (HOST:PORT) by node name, from the local state. Former members are
    * included.
@@ -204,7 +204,7 @@ export function createClusterRecords(options: {
       await options.proposer.propose([{ conditions: [], operations }], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
     },
     tokens: createJoinTokenRegistry({ confirm, ...options }),
-    access: createCertificateRegistry({ confirm, ...options }),
+    clientCertificates: createCertificateRegistry({ confirm, ...options }),
     async nodes() {
       return listNodeRecords(await confirm());
     },
@@ -295,7 +295,7 @@ function localRecords(
 ): Pick<
   ClusterRecords,
   | 'localDecisions'
-  | 'localFacts'
+  | 'localPlacementConstraints'
   | 'localApiAddresses'
   | 'localNodeNames'
   | 'localFormer'
@@ -337,7 +337,7 @@ function localRecords(
     localReport: (node) => getClusterRecord<CertificateReport>(reader.local(), CERTIFICATE_REPORT_KEY_PREFIX + node),
     localDecisions: () =>
       getClusterRecord<{ decisions: MembershipDecision[] }>(reader.local(), MEMBERSHIP_DECISIONS_KEY)?.decisions ?? [],
-    localFacts() {
+    localPlacementConstraints() {
       const view = reader.local();
       const { items } = view.range({
         from: PINNED_LEARNER_KEY_PREFIX,

@@ -141,7 +141,7 @@ export function createTrustRotator(options: {
     const serving = rotations?.serving;
     const pods = serving?.state === 'signing' ? await options.podsBefore(serving.sinceMs) : [];
     const { voters, learners } = membership.status();
-    const access = records.access.local();
+    const access = records.clientCertificates.local();
     return {
       ...readClock(),
       nodes: [...new Set([...voters, ...learners].map(nodeNameOfMember))],
@@ -178,7 +178,7 @@ export function createTrustRotator(options: {
           : beginCaRotation(crypto, now, name, nowMs);
       });
       if (next.step === 'distrust' && name === 'client')
-        await records.access.forget(formerOf(crypto, trust), clock.wallMs());
+        await records.clientCertificates.forget(formerOf(crypto, trust), clock.wallMs());
       log.info(STEP_MESSAGES[next.step], { root: name });
       return;
     }
@@ -264,7 +264,7 @@ export function createTrustRotator(options: {
         }
         return isStolen ? { ...next, compromises: (next.compromises ?? 0) + 1 } : next;
       });
-      if (client !== '') await records.access.forget(client, clock.wallMs());
+      if (client !== '') await records.clientCertificates.forget(client, clock.wallMs());
     },
   };
 }

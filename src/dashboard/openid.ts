@@ -50,11 +50,11 @@ export function createOpenIdLogin(of: {
   http: Pick<Http, 'fetch'>;
   clock: Clock;
   random: Random;
-  judge: Registry['judgeToken'];
+  authenticateToken: Registry['authenticateToken'];
   /** Issues a login. `untilMs` is the expiry time of the ID token. */
   login: (identity: Identity, untilMs: number) => Promise<IssuedSessionToken>;
 }): OpenIdLogin {
-  const { settings, http, clock, random, judge, login } = of;
+  const { settings, http, clock, random, authenticateToken, login } = of;
   let known: { places: IssuerEndpoints; atMs: number } | undefined;
 
   async function fetched(url: string, form?: URLSearchParams): Promise<Record<string, unknown>> {
@@ -121,12 +121,12 @@ export function createOpenIdLogin(of: {
     });
     const { id_token: token } = await fetched((await places()).token_endpoint, form);
     if (typeof token !== 'string') throw new Error('the issuer gave no ID token');
-    const judged = await judge?.(token, []);
-    if (judged?.ok !== true) throw new Error(judged?.why ?? 'the API takes no tokens');
-    // `judge` has already verified the token.
+    const result = await authenticateToken?.(token, []);
+    if (result?.ok !== true) throw new Error(result?.why ?? 'the API takes no tokens');
+    // `authenticateToken` has already verified the token.
     const claims = decodeJwt(token, required().signingAlgorithms)?.claims ?? {};
     if (claims['nonce'] !== nonce) throw new Error('the ID token belongs to another attempt');
-    return await login(judged.identity, Number(claims['exp']) * 1000);
+    return await login(result.identity, Number(claims['exp']) * 1000);
   }
 
   return {

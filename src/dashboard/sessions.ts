@@ -54,7 +54,7 @@ export function createDashboardSessions(of: {
   keys: TokenKeys | undefined;
   clock: Clock;
   random: Random;
-  registry: Pick<Registry, 'spendToken' | 'spendTokensOf'>;
+  registry: Pick<Registry, 'revokeToken' | 'revokeTokensOf'>;
 }): DashboardSessions {
   const { clock, random, registry } = of;
   const usedHere = new BoundedCache<string, true>({ bytesMax: USED_BYTES_MAX });
@@ -65,7 +65,7 @@ export function createDashboardSessions(of: {
   async function isFirstUse(login: DashboardUser): Promise<boolean> {
     if (usedHere.get(login.id)) return false;
     usedHere.set(login.id, true);
-    return await registry.spendToken(login).catch(() => true);
+    return await registry.revokeToken(login).catch(() => true);
   }
   const requireKeys = (): TokenKeys => {
     if (of.keys === undefined)
@@ -100,11 +100,11 @@ export function createDashboardSessions(of: {
       const token = readBearerToken(request);
       const owner = token !== '' || isImpersonating(request) ? undefined : clientCertificateIdentity(request);
       if (owner !== undefined) {
-        await registry.spendTokensOf(owner.user);
+        await registry.revokeTokensOf(owner.user);
         return;
       }
       const person = await readDashboardToken({ keys: requireKeys(), clock }, { token, use: 'session' });
-      if (person !== undefined && person !== 'other') await registry.spendToken(person);
+      if (person !== undefined && person !== 'other') await registry.revokeToken(person);
     },
   };
 }

@@ -173,13 +173,13 @@ function dialContextOf(identity: LinkTlsCredentials): SecureContext {
 
 const isOfGuests = ({ suffix }: SharedPortServers, serverName: string): boolean => serverName.endsWith(suffix);
 
-function contextOf(guests: SharedPortServers): NonNullable<TlsOptions['SNICallback']> {
+function contextOf(sharedPortServers: SharedPortServers): NonNullable<TlsOptions['SNICallback']> {
   return (serverName, done) => {
-    if (!isOfGuests(guests, serverName)) {
+    if (!isOfGuests(sharedPortServers, serverName)) {
       done(null);
       return;
     }
-    guests.identityFor(serverName).then(
+    sharedPortServers.identityFor(serverName).then(
       (identity) => {
         if (identity === undefined) done(new Error(`there is no server ${serverName}`));
         else done(null, createSecureContext(secureOptions(identity)));
@@ -190,10 +190,10 @@ function contextOf(guests: SharedPortServers): NonNullable<TlsOptions['SNICallba
 }
 
 async function listen(options: Parameters<Transport['listen']>[0]): Promise<LinkListener> {
-  const { guests } = options;
+  const { sharedPortServers } = options;
   const server: Server = createServer({
     ...secureOptions(options.identity),
-    ...(guests === undefined ? {} : { SNICallback: contextOf(guests) }),
+    ...(sharedPortServers === undefined ? {} : { SNICallback: contextOf(sharedPortServers) }),
     requestCert: true,
     rejectUnauthorized: true,
     handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
@@ -221,10 +221,10 @@ async function listen(options: Parameters<Transport['listen']>[0]): Promise<Link
       webSocket.on('close', () => sockets.clients.delete(webSocket));
       const link = linkOf(webSocket, peerOf(tls), tls, 'server');
       const serverName = tls.servername || '';
-      if (guests !== undefined && isOfGuests(guests, serverName)) {
+      if (sharedPortServers !== undefined && isOfGuests(sharedPortServers, serverName)) {
         // Another authority has vouched for a guest's name.
         if (kind === undefined) link.close('side links are for servers');
-        else guests.accept(link, kind, serverName);
+        else sharedPortServers.accept(link, kind, serverName);
       } else if (kind === undefined) acceptSide?.(link);
       else options.accept(link, kind);
     });

@@ -44,7 +44,7 @@ export function createVolumeNetwork(protocol: string): VolumeNetwork {
         sockets.add(socket);
         socket.on('close', () => sockets.delete(socket));
         const caller = { node, isAgent: String(subject.O) === AGENTS };
-        if (socket.alpnProtocol === PIECES) void serveVolumeContentRequest(socket, listener.answererFor(caller));
+        if (socket.alpnProtocol === PIECES) void serveVolumeContentRequest(socket, listener.contentHandlerFor(caller));
         else listener.linked(caller, linkOf(socket), socket.alpnProtocol === protocol);
       };
       const options = { ...certificates, requestCert: true, rejectUnauthorized: true, minVersion: 'TLSv1.3' } as const;

@@ -43,7 +43,7 @@ const ECHOES: readonly PodRouteEchoResult[] = ['full', 'small', 'none'];
 interface MachinesProbeParts {
   clock: Clock;
   log: Log;
-  dataplane: Pick<Dataplane, 'cross'>;
+  dataplane: Pick<Dataplane, 'testRoutes'>;
   cache: NodeCache;
   client: Pick<Client, 'patch'>;
   nodeName: string;
@@ -69,7 +69,7 @@ export function crossHostSelfTestProbe(parts: MachinesProbeParts): SelfTestProbe
     const others = nodes
       .list()
       .filter((node) => ![undefined, hostAddressOfNode(own)].includes(hostAddressOfNode(node)));
-    const known = dataplane.cross === undefined ? NOT_ROUTED : resultIfPrerequisiteUnmet(BEFORE, resultOf);
+    const known = dataplane.testRoutes === undefined ? NOT_ROUTED : resultIfPrerequisiteUnmet(BEFORE, resultOf);
     const paths = others.length === 0 || known !== undefined ? [] : await crossTo(others.filter(takesPart));
     await publish(own, { others, paths });
     if (others.length === 0) return undefined;
@@ -80,7 +80,7 @@ export function crossHostSelfTestProbe(parts: MachinesProbeParts): SelfTestProbe
   async function crossTo(peers: readonly Node[]): Promise<PathResult[]> {
     const names = new Map(peers.map(({ metadata, spec }) => [spec?.podCIDR, metadata.name ?? '']));
     const routes = podRoutes(nodes.list(), nodeName).filter(({ podCidr }) => names.has(podCidr));
-    const crossings = (await dataplane.cross?.(routes)) ?? [];
+    const crossings = (await dataplane.testRoutes?.(routes)) ?? [];
     const rounds = routes.map((route, at) => ({ name: names.get(route.podCidr)!, route, crossing: crossings[at]! }));
     const before = histories;
     histories = new Map();

@@ -105,7 +105,7 @@ export function buildNodeStatus(of: StatusSources): KontikiNodeStatus {
   const outage = noLeaderReason(replica, wire);
   const leaderless = outage === undefined ? undefined : `${outage}${estrangedFrom(of.estranged)}`;
   const waiting = voters.waiting();
-  const { zones, held } = records.localFacts();
+  const { zones, held } = records.localPlacementConstraints();
   const unready =
     nodeUnreadyReason(replica, wire) ?? (kubelet.isReady() ? undefined : 'its Node object is not Ready yet');
   return {

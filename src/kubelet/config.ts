@@ -54,11 +54,11 @@ export interface KubeletConfig {
   /** Returns the Pods' DNS server, if it is not at the address of kube-dns. */
   nameServer?: (() => string | undefined | Promise<string | undefined>) | undefined;
   /** Measures the machine's free resources. If absent, no Pod is evicted for resource pressure. */
-  room?: (() => Promise<HostFreeResources>) | undefined;
+  measureFreeResources?: (() => Promise<HostFreeResources>) | undefined;
   /** The cgroup of all Pods. If absent, a shortage is noticed only at the regular check. */
   podsCgroup?: PodsCgroup | undefined;
   /** Provides registry credentials in addition to those in a Pod's Secrets. */
-  logins?: RegistryCredentialLookup | undefined;
+  lookUpCredentials?: RegistryCredentialLookup | undefined;
   /** Reads the files of static Pods, which run regardless of the API; absent if there are none. */
   staticPods?: (() => Promise<StaticPodFile[]>) | undefined;
   /** The node's own resource usage, with or without its containers; absent if it cannot be measured. */

@@ -84,7 +84,7 @@ export interface Kubelet {
   /** The metrics that the kubelet serves at /metrics. */
   readonly metrics: Metrics;
   /** The values of all of the kubelet's metrics pages, without the text format. */
-  readonly figures: KubeletMetricsReporter;
+  readonly metricsReporter: KubeletMetricsReporter;
   readonly power: PodPowerSwitch;
   start(): void;
   /** Returns true if the Node object in the API is Ready. */
@@ -160,7 +160,7 @@ class NodeKubelet implements Kubelet {
   readonly #csi: KubeletCsiManager | undefined;
   readonly #volumeRemover: VolumeRemover;
   readonly #parts: KubeletDependencies;
-  readonly #leftovers: OrphanedPodCleaner;
+  readonly #orphanCleaner: OrphanedPodCleaner;
   readonly #abandonment: EngineOutagePodFencer;
   readonly #sync: PodSync;
   readonly #services: Informer<Service>;
@@ -169,7 +169,7 @@ class NodeKubelet implements Kubelet {
   /** The port of this kubelet's HTTP server; undefined if it is not listening yet. */
   #port: number | undefined;
   readonly images: ClusterImageDistributor;
-  readonly figures: KubeletMetricsReporter;
+  readonly metricsReporter: KubeletMetricsReporter;
   readonly power: PodPowerSwitch;
 
   constructor(given: KubeletOptions) {
@@ -218,7 +218,7 @@ class NodeKubelet implements Kubelet {
       addressesKnown: () => this.#sync.addressesKnown,
     });
     this.#parts = this.#createParts();
-    this.#leftovers = new OrphanedPodCleaner(this.#parts, this.#workers);
+    this.#orphanCleaner = new OrphanedPodCleaner(this.#parts, this.#workers);
     this.#abandonment = createEngineOutagePodFencer({
       kubelet: this.#parts,
       workers: this.#workers,
@@ -232,7 +232,7 @@ class NodeKubelet implements Kubelet {
       services: this.#services,
       staticPods: this.#staticPods,
       starts: this.#starts,
-      leftovers: this.#leftovers,
+      orphanCleaner: this.#orphanCleaner,
     });
     this.power = new PodPowerSwitch({ workers: this.#workers, sync: this.#sync, kubelet: this.#parts });
     this.#workers.onGone((worker) => {
@@ -240,7 +240,12 @@ class NodeKubelet implements Kubelet {
       this.#kubeletMetrics.keepPods(this.#workers.pods());
       this.#sync.gone(worker);
     });
-    this.figures = serveKubelet({ kubelet: this.#parts, peers, workers: this.#workers, port: () => this.#port });
+    this.metricsReporter = serveKubelet({
+      kubelet: this.#parts,
+      peers,
+      workers: this.#workers,
+      port: () => this.#port,
+    });
   }
 
   #createStaticPods(): StaticPods {
@@ -265,7 +270,7 @@ class NodeKubelet implements Kubelet {
       volumes: this.#volumes,
       peers,
       bootId: config.system.bootId,
-      room: config.room,
+      measureFreeResources: config.measureFreeResources,
       podsCgroup: config.podsCgroup,
       workers: () => this.#workers.all(),
       changed: () => this.#keeper.requestUpdate(),
@@ -340,9 +345,9 @@ class NodeKubelet implements Kubelet {
         metrics.relist(() => listRuntimeState(runtime, clock, this.#testContainer.isHidden)),
       ),
       events: createEventRecorder({ client, clock, log, random, component: 'kubelet', host: config.nodeName }),
-      addresses: createPodIpAllocator(config.podCidr),
+      ipAllocator: createPodIpAllocator(config.podCidr),
       statusWriter: this.#createStatusWriter(),
-      folders: createPerNodeHostPaths({
+      hostPaths: createPerNodeHostPaths({
         pathOf: (path) => containerLogs?.ownPath(path) ?? csi?.ownPath(path) ?? path,
         volumes,
         log,
@@ -463,6 +468,6 @@ class NodeKubelet implements Kubelet {
   async removeContainers(): Promise<void> {
     this.stop();
     await this.#testContainer.stop();
-    await this.#leftovers.removeAll();
+    await this.#orphanCleaner.removeAll();
   }
 }

@@ -85,7 +85,7 @@ export class OrphanedPodCleaner {
   }
 
   async #removeSandbox({ id, podUid }: Stranger, seen: ContainerRuntimeListing): Promise<void> {
-    const { runtime, volumes, dataplane, csi, addresses, log } = this.#kubelet;
+    const { runtime, volumes, dataplane, csi, ipAllocator, log } = this.#kubelet;
     log.info('removing a sandbox whose pod is no longer on this node', { sandbox: id, pod: podUid });
     for (const container of seen.containers)
       if (container.sandboxId === id) await runtime.removeContainer(container.id);
@@ -93,7 +93,7 @@ export class OrphanedPodCleaner {
     await runtime.removeSandbox(id);
     await csi?.unpublish(podUid);
     await volumes.remove(podUid);
-    addresses.release(podUid);
+    ipAllocator.release(podUid);
   }
 
   /** Removes every container of this node, regardless of the API. */

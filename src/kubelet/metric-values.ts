@@ -41,9 +41,9 @@ export function createKubeletMetricsReporter({
   return async (known) => {
     const { atMs, machine, own, disk, network, pods } = await collectNodeStats(measured);
     return {
-      own: metrics.own.figures(known.own),
-      present: (await collectKubeletGauges(await present())).figures(0),
-      probes: metrics.probes.figures(known.probes),
+      own: metrics.own.sampleSnapshot(known.own),
+      present: (await collectKubeletGauges(await present())).sampleSnapshot(0),
+      probes: metrics.probes.sampleSnapshot(known.probes),
       // Only the plain values are copied, because the settings that they come from contain functions.
       node: {
         atMs,

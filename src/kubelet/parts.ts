@@ -36,7 +36,7 @@ export interface ReservedResources {
 export interface NodePodWorkers {
   measured(): PodWithVolumePaths[];
   /** The resources that were granted to the node's other Pods. */
-  claimedByOthers(podUid: string): ReservedResources;
+  reservedByOthers(podUid: string): ReservedResources;
   /** Called when a Pod has left this node and nothing of it remains. */
   gone(worker: { readonly uid: string }): void;
 }
@@ -56,7 +56,7 @@ export interface KubeletDependencies {
   metrics: KubeletMetrics;
   dataplane: Dataplane;
   events: EventRecorder;
-  addresses: PodIpAllocator;
+  ipAllocator: PodIpAllocator;
   statusWriter: PodStatusWriter;
   config: KubeletConfig;
   /** The information that the runtime reported when it first responded. */
@@ -68,7 +68,7 @@ export interface KubeletDependencies {
   devices: DraDeviceDrivers;
   /** The device plug-ins; absent if there are no plug-ins here. */
   devicePlugins: Pick<DevicePlugins, 'grant'> | undefined;
-  folders: PerNodeHostPaths;
+  hostPaths: PerNodeHostPaths;
   shownVolumes: BackupAgentVolumeMounts;
   logLinks: ContainerLogLinks;
   references(namespace: string, options?: PodReferenceFreshness): PodReferenceLookup;

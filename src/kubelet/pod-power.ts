@@ -15,7 +15,7 @@ interface PodPowerDependencies {
   sync: Pick<PodSync, 'hold' | 'release'>;
   kubelet: Pick<
     KubeletDependencies,
-    'addresses' | 'beforeContainerStart' | 'csi' | 'dataplane' | 'engine' | 'keptDown'
+    'ipAllocator' | 'beforeContainerStart' | 'csi' | 'dataplane' | 'engine' | 'keptDown'
   >;
 }
 
@@ -41,7 +41,7 @@ export class PodPowerSwitch {
     await Promise.all([worker.removeNow(), this.#releaseEarly(podUid)]);
     workers.gone(worker);
     // A Service learns of a new address only after a while, and a connection to the old one would hang until its timeout.
-    if (ip !== undefined) kubelet.addresses.adopt(podUid, ip);
+    if (ip !== undefined) kubelet.ipAllocator.adopt(podUid, ip);
   }
 
   /**

@@ -45,7 +45,7 @@ export interface PodSyncDependencies {
   services: Informer<Service>;
   staticPods: StaticPods;
   starts: PodStartTimer;
-  leftovers: OrphanedPodCleaner;
+  orphanCleaner: OrphanedPodCleaner;
 }
 
 /**
@@ -221,7 +221,7 @@ export class PodSync {
   }
 
   async #reconcileOnce(): Promise<void> {
-    const { kubelet, workers, leftovers } = this.#parts;
+    const { kubelet, workers, orphanCleaner } = this.#parts;
     const seen = await kubelet.runtimeView();
     if (this.#stopped) return;
     kubelet.logLinks.looked(seen);
@@ -237,14 +237,14 @@ export class PodSync {
       worker.observe(runtimeListingOfPod(seen, worker.uid));
       if (this.#isProven && !worker.isGone) worker.end();
     }
-    if (this.#isProven) leftovers.sweep(seen, own, () => void (this.#waiting.size > 0 && this.reconcile()));
+    if (this.#isProven) orphanCleaner.sweep(seen, own, () => void (this.#waiting.size > 0 && this.reconcile()));
   }
 
   /** Reserves the addresses of all running sandboxes, adopted or not, before any new Pod is given one. */
   #keepAddresses(seen: ContainerRuntimeListing): void {
     if (this.#hasAddresses) return;
     for (const { podUid, ip, state } of seen.sandboxes)
-      if (ip !== undefined && state === 'ready') this.#parts.kubelet.addresses.adopt(podUid, ip);
+      if (ip !== undefined && state === 'ready') this.#parts.kubelet.ipAllocator.adopt(podUid, ip);
     this.#hasAddresses = true;
     this.#addressesKnown.resolve();
   }

@@ -13,7 +13,7 @@ export interface LingeringPods {
   /** The Pods that no longer exist in the API, but have not terminated on this node. */
   left: Pod[];
   /** The containers of unknown Pods, which were deleted while the node was down. */
-  strangers: RuntimeContainerState[];
+  unknownContainers: RuntimeContainerState[];
 }
 
 /** Finds the deleted Pods that may still be running. `listed` holds the uids of the Pods in the API. */
@@ -24,12 +24,12 @@ export function findLingeringPods(
 ): LingeringPods {
   return {
     left: [...workers.values()].filter(({ uid, isOver }) => !listed.has(uid) && !isOver).map(({ pod }) => pod),
-    strangers: seen.containers.filter(({ podUid }) => !listed.has(podUid) && !workers.has(podUid)),
+    unknownContainers: seen.containers.filter(({ podUid }) => !listed.has(podUid) && !workers.has(podUid)),
   };
 }
 
 /** A message that explains why the Pod has to wait; undefined if it may start. */
-export function lingeringPodWaitReason(pod: Pod, { left, strangers }: LingeringPods): string | undefined {
+export function lingeringPodWaitReason(pod: Pod, { left, unknownContainers }: LingeringPods): string | undefined {
   if (!isPodActive(pod)) return undefined;
   const claims = new Set(volumeClaimNamesOf(pod));
   const { namespace = '', name = '' } = pod.metadata;
@@ -40,7 +40,7 @@ export function lingeringPodWaitReason(pod: Pod, { left, strangers }: LingeringP
     const what = claim === undefined ? 'still runs' : `still uses the claim ${claim}`;
     return `Pod ${one.metadata.name}, which was deleted by force, ${what} on this node`;
   }
-  for (const { id, state, labels } of strangers) {
+  for (const { id, state, labels } of unknownContainers) {
     if (state === 'exited' || state === 'created') continue;
     const space = labels['io.kubernetes.pod.namespace'];
     const stranger = labels['io.kubernetes.pod.name'];

@@ -146,7 +146,7 @@ async function ifHere(
   { pod, image, policy }: PodImageRequest,
 ): Promise<EnsuredImage | 'private' | undefined> {
   const hasSecrets = (pod.spec?.imagePullSecrets ?? []).length > 0;
-  if (policy === 'Always' || (kubelet.config.logins === undefined && !hasSecrets && policy !== 'Never'))
+  if (policy === 'Always' || (kubelet.config.lookUpCredentials === undefined && !hasSecrets && policy !== 'Never'))
     return undefined;
   const findPresentImage = async (logins: RegistryCredentials[]): Promise<EnsuredImage | 'private' | undefined> =>
     await kubelet.runtime
@@ -184,7 +184,7 @@ async function loginsOf(
     };
   };
   try {
-    return (await config.logins?.(image, account)) ?? [];
+    return (await config.lookUpCredentials?.(image, account)) ?? [];
   } catch (error) {
     log.warn('failed to get registry credentials for an image', { image, error: errorMessageOf(error) }, NO_LOGIN);
     return [];

@@ -53,12 +53,12 @@ export function serveKubelet(options: {
     nodeName: config.nodeName,
     startedAtMs: clock.wallMs(),
     machine: config,
-    room: config.room,
+    measureFreeResources: config.measureFreeResources,
   };
   const present = async (): Promise<KubeletGaugeSources> => ({
     nodeName: config.nodeName,
     pods: workers.measured(),
-    view: await kubelet.runtimeView(),
+    listing: await kubelet.runtimeView(),
     disk,
   });
   serveKubeletHttpPaths({

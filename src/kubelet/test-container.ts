@@ -78,7 +78,7 @@ export function createSelfTestContainer(parts: {
 
   async function run({ image, command, network }: SelfTestContainerRequest): Promise<SelfTestContainerOutcome> {
     const kubelet = parts.kubelet();
-    const { addresses, clock, config } = kubelet;
+    const { ipAllocator, clock, config } = kubelet;
     const podUid = `${NAME}-${config.nodeName}-${Math.round(clock.wallMs())}`;
     const pod: Pod = {
       metadata: { namespace: 'kube-system', name: NAME, uid: podUid },
@@ -91,12 +91,12 @@ export function createSelfTestContainer(parts: {
       services: parts.services(),
       answersNames: config.answersNames?.() ?? true,
       nameServer: await config.nameServer?.(),
-      podIp: addresses.take(podUid),
+      podIp: ipAllocator.take(podUid),
       handler: undefined,
       labels,
     });
     /** The cleanup functions, in the order in which their resources were created. */
-    const removals: (() => Promise<void>)[] = [() => Promise.resolve(addresses.release(podUid))];
+    const removals: (() => Promise<void>)[] = [() => Promise.resolve(ipAllocator.release(podUid))];
     hiddenUid = podUid;
     let isCreated = false;
     try {

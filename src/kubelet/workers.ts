@@ -66,7 +66,7 @@ export class PodWorkers extends Map<string, PodWorker> {
   }
 
   /** The resources that the node's other Pods were granted. */
-  claimedByOthers(podUid: string): ReservedResources {
+  reservedByOthers(podUid: string): ReservedResources {
     return sumReservedResources(
       this.all().flatMap((worker) => (worker.uid === podUid || worker.isOver ? [] : [worker.claimed()])),
     );

@@ -78,7 +78,7 @@ interface ProxyOptions {
   dataplane: Dataplane;
   nodeName: string;
   /** Relays connections for a data plane that has no routes to other machines. */
-  carrier?: RemotePodDialer;
+  dialRemotePod?: RemotePodDialer;
   /** If true, the node answers the health check of clouds' load balancers. */
   hasCloudProvider?: boolean;
   /** The address pool for load balancers, if there is one. */
@@ -115,31 +115,31 @@ const SERVICES_PER_SLICE = 500;
 const SYNC_SECONDS = Array.from({ length: 15 }, (_, at) => Number((0.001 * 2 ** at).toPrecision(6)));
 
 /** The informers for the objects from which the rules are computed. */
-interface Copies {
+interface ProxyInformers {
   services: Informer<Service>;
   slices: Informer<EndpointSlice>;
   nodes: Informer<Node>;
   policies: Informer<NetworkPolicy>;
 }
 
-const slicesOf = ({ slices }: Copies, { metadata }: Service): EndpointSlice[] =>
+const slicesOf = ({ slices }: ProxyInformers, { metadata }: Service): EndpointSlice[] =>
   slices.byIndex('service', `${metadata.namespace}/${metadata.name}`);
 
 export function createServiceProxy(options: ProxyOptions): ServiceProxy {
   const { clock, dataplane, nodeName, cache = createServerCache(options) } = options;
   const log = options.log.scope('proxy');
-  const copies: Copies = {
+  const informers: ProxyInformers = {
     services: cache.shared<Service>('services'),
     slices: cache.shared<EndpointSlice>('endpointSlices', { indices: { service: indexByService } }),
     nodes: cache.shared<Node>('nodes'),
     policies: cache.shared<NetworkPolicy>('networkPolicies'),
   };
-  const { services, slices, nodes, policies } = copies;
+  const { services, slices, nodes, policies } = informers;
   const portEvents = createServicePortEvents({ ...options, log }, services);
-  const rules = createServiceRules({ ...options, log, portEvents }, copies, () => {
+  const rules = createServiceRules({ ...options, log, portEvents }, informers, () => {
     if (options.hasCloudProvider === true) balancers.changed();
   });
-  const balancers = createBalancers({ ...options, log }, copies, () => rules.isHealthy());
+  const balancers = createBalancers({ ...options, log }, informers, () => rules.isHealthy());
   let routeCount = 0;
   const routes = createDebouncedApplier({
     clock,
@@ -268,11 +268,11 @@ function whenOther(textOf: () => string, part: Pick<DebouncedApplier, 'changed'>
 
 function createServiceRules(
   options: ProxyOptions & { portEvents: ServicePortEvents },
-  copies: Copies,
+  informers: ProxyInformers,
   onHealthChange: () => void,
 ): DebouncedApplier & { hasTried(): boolean; isHealthy(): boolean; repair(): void } {
-  const { clock, log, dataplane, nodeName, carrier } = options;
-  const isCarried = carrier !== undefined && dataplane.useCarrier(carrier);
+  const { clock, log, dataplane, nodeName, dialRemotePod } = options;
+  const usesRemotePodDialer = dialRemotePod !== undefined && dataplane.useRemotePodDialer(dialRemotePod);
   const rulesFor = createServiceRulesBuilder();
   const podPorts = createRemotePodServicePortsBuilder();
   const took = options.metrics?.histogram(
@@ -306,22 +306,22 @@ function createServiceRules(
       const fromMs = clock.monotonicMs();
       const isChange = hasChanged;
       hasChanged = false;
-      const all = copies.slices.list();
-      const host = nodesOnSameHost(copies.nodes.list(), nodeName);
+      const all = informers.slices.list();
+      const host = nodesOnSameHost(informers.nodes.list(), nodeName);
       const pauses = new TimeSlicer(clock, SERVICES_PER_SLICE);
-      const asked = await runInTimeSlices(rulesFor.steps(copies.services.list(), all, host), pauses);
-      const { allowed: wanted, refused } = withoutPortsOfSites(asked, copies.nodes.list());
+      const asked = await runInTimeSlices(rulesFor.steps(informers.services.list(), all, host), pauses);
+      const { allowed: wanted, refused } = withoutPortsOfSites(asked, informers.nodes.list());
       reportOrClearProblem(log.problems, SITE_PORT_WANTED, refused);
-      const ofPods = isCarried ? await runInTimeSlices(podPorts.steps(all, host), pauses) : [];
+      const ofPods = usesRemotePodDialer ? await runInTimeSlices(podPorts.steps(all, host), pauses) : [];
       if (!dataplane.owns()) return;
       await dataplane
         .applyServices(
-          isCarried ? [...wanted, ...ofPods] : wanted,
+          usesRemotePodDialer ? [...wanted, ...ofPods] : wanted,
           host.flatMap(({ ip }) => ip ?? []),
           {
             podCidrs: host.map(({ podCidr }) => podCidr),
-            hasPolicies: copies.policies.list().length > 0,
-            needPodSource: podCidrsRequiringPodSourceIp(copies.nodes.list(), nodeName),
+            hasPolicies: informers.policies.list().length > 0,
+            needPodSource: podCidrsRequiringPodSourceIp(informers.nodes.list(), nodeName),
           },
         )
         .catch((error: unknown) => {
@@ -354,7 +354,7 @@ function createServiceRules(
 /** Announces the load balancer addresses that this machine is responsible for, and serves their health checks. */
 function createBalancers(
   options: ProxyOptions,
-  copies: Copies,
+  informers: ProxyInformers,
   areRulesHealthy: () => boolean,
 ): Pick<DebouncedApplier, 'changed' | 'stop'> & { start: () => void } {
   const { clock, dataplane, nodeName, isCutOff = () => false } = options;
@@ -367,10 +367,10 @@ function createBalancers(
     repairMs: pool.length === 0 ? REPAIR_MS : ANNOUNCE_MS,
     async apply() {
       if (!dataplane.owns()) return;
-      const services = copies.services.list();
-      const nodes = copies.nodes.list();
-      const own = hostAddressOfNode(copies.nodes.get(undefined, nodeName));
-      const ofService = (service: Service): EndpointSlice[] => slicesOf(copies, service);
+      const services = informers.services.list();
+      const nodes = informers.nodes.list();
+      const own = hostAddressOfNode(informers.nodes.get(undefined, nodeName));
+      const ofService = (service: Service): EndpointSlice[] => slicesOf(informers, service);
       wasCutOff = isCutOff();
       if (pool.length > 0)
         await dataplane.announce(
@@ -378,10 +378,10 @@ function createBalancers(
         );
       const open = new Set(nodesForExternalTraffic(nodes).map(({ metadata }) => metadata.name));
       const names = new Set(nodesOnSameHost(nodes, nodeName).flatMap(({ name }) => (open.has(name) ? name : [])));
-      const node = copies.nodes.get(undefined, nodeName);
+      const node = informers.nodes.get(undefined, nodeName);
       const isEligible = node !== undefined && open.has(nodeName) && !isBeingRemoved(node);
       await dataplane.applyHealthChecks([
-        ...serviceHealthChecks(copies.services.list(), ofService, names),
+        ...serviceHealthChecks(informers.services.list(), ofService, names),
         ...(options.hasCloudProvider === true
           ? [{ port: NODE_HEALTH_PORT, isHealthy: areRulesHealthy(), isEligible }]
           : []),

@@ -120,15 +120,15 @@ export function createServerTelemetry(
         ...common,
         ...given,
         view: () => sealing.reader.local(),
-        moments: () => replica.moments(),
+        moments: () => replica.revisionTimes(),
       });
       return together(follower, recorder);
     },
     async figures(known) {
       const { node, kubelet: places } = known as { node: number; kubelet: KnownMetricSeriesCounts };
       return {
-        node: metrics.figures(node),
-        kubelet: await kubelet.figures(places),
+        node: metrics.sampleSnapshot(node),
+        kubelet: await kubelet.metricsReporter(places),
         pages: { ingress: ingress?.metricsText() ?? '' },
         hostIp: kubeletSettings(options, own.identity, addresses).hostIp,
         apiAddress: apiAddressOf(config),

@@ -189,19 +189,26 @@ export function createKontikiNode(options: NodeOptions): KontikiNode {
   function isOutdated(credentials: KubeconfigCertificates): boolean {
     const { own, records } = started();
     const { crypto, clock } = ports;
-    return isKubeconfigOutdated({ crypto, keys: own.keys, access: records.access, nowMs: clock.wallMs() }, credentials);
+    return isKubeconfigOutdated(
+      { crypto, keys: own.keys, access: records.clientCertificates, nowMs: clock.wallMs() },
+      credentials,
+    );
   }
 
   async function noteKubeconfig(certificatePem: string): Promise<void> {
     if (!parts) throw notStarted();
     const { crypto, clock } = ports;
     const { fingerprint, commonName: name, notAfterMs } = crypto.describeCertificate(certificatePem);
-    const { access } = parts.records;
+    const { clientCertificates } = parts.records;
     // The file may hold the kubeconfig of another cluster, which is ignored.
     if (!(await crypto.verifyCertificate(certificatePem, parts.own.keys.trust.client, clock.wallMs()))) return;
-    const known = access.local().get(fingerprint);
+    const known = clientCertificates.local().get(fingerprint);
     if (known !== undefined && (known.node !== undefined || known.madeMs !== undefined)) return;
-    await access.register(fingerprint, { ...known, name, expiresMs: notAfterMs, node: config.name }, clock.wallMs());
+    await clientCertificates.register(
+      fingerprint,
+      { ...known, name, expiresMs: notAfterMs, node: config.name },
+      clock.wallMs(),
+    );
   }
 
   return {
@@ -350,11 +357,11 @@ async function begin({
   const federation = new NodeFederation();
   const { own, wire, begun, podNetwork } = await openNodeLinks(options, {
     version,
-    refusal: (name, process) => guard.refusalOf(name, process),
+    checkAdmission: (name, process) => guard.refusalOf(name, process),
     acceptsCluster: (relative) => guard.acceptsCluster(relative),
     onAdmitted: (name, process) => guard.admitted(name, process),
     isWithdrawn: (fingerprint) => guard.isWithdrawn(fingerprint),
-    guests: federation.guests,
+    sharedPortServers: federation.sharedPortServers,
     prepare: (own) => ensureValidPeerCertificate({ ports, config, own }),
   });
   const meter = createReplicaLatencyMeter(ports);

@@ -60,11 +60,11 @@ export interface HostInfo {
   /** Measures the host's usage for metrics.k8s.io. If absent, the node reports no usage. */
   usage?: HostUsage;
   /** Returns the machine's free memory and disk space. If absent, no Pod is evicted for resource pressure. */
-  room?: () => Promise<HostFreeResources>;
+  measureFreeResources?: () => Promise<HostFreeResources>;
   /** The cgroup that holds all Pods of the machine, if this node limits it. */
   podsCgroup?: PodsCgroup | undefined;
   /** Registry credentials from programs on this machine, if any. */
-  logins?: RegistryCredentialLookup;
+  lookUpCredentials?: RegistryCredentialLookup;
   /**
    * Opens a directory outside the node's data directory, for backups. Its calls must use no thread of this process, since
    * it may hang. Absent if the node has no such access.

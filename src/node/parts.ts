@@ -247,7 +247,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
       membership: replica.members,
       clock,
       log: ports.log,
-      facts: () => ({ ...records.localFacts(), votersMax: options.votersMax }),
+      facts: () => ({ ...records.localPlacementConstraints(), votersMax: options.votersMax }),
       note: (reason) => records.note({ atMs: clock.wallMs(), reason }),
       replaceAfterMs: config.times.voterReplaceMs,
       outage: () => noLeaderReason(replica.members, wire),

@@ -152,7 +152,7 @@ export function createNodeServiceProxy(
     nodeName: config.name,
     hasCloudProvider: config.cloudProvider !== undefined,
     balancerAddresses: floatingAddresses(config, own.identity),
-    carrier: ({ node, ...place }, port) => peers.openStream(node, 'kubelet.dial', { ...place, port }),
+    dialRemotePod: ({ node, ...place }, port) => peers.openStream(node, 'kubelet.dial', { ...place, port }),
   });
 }
 
@@ -171,7 +171,7 @@ export function createNodeHealthChecks(
   const { kubelet, proxy, dns, ingress, telemetry } = parts;
   // The nodes of a local cluster share an engine and a network, so only the first one runs the test container.
   const provideImage = config.hostShare.index === 0 ? host.selfTestImage : undefined;
-  const isSimulated = isRouted && dataplane.cross === undefined;
+  const isSimulated = isRouted && dataplane.testRoutes === undefined;
   const health = createNodeHealthMonitor({
     clock,
     log,

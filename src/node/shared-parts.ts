@@ -132,7 +132,7 @@ export function createServerContext<B extends NodeBootContext>(beginning: B): B 
     http: ports.http,
     clock,
     log,
-    access: records.access,
+    access: records.clientCertificates,
     isSignedOut: (person) => isTokenRevoked(replica.reads.local(), person),
   });
   const certificates = createNodeCertificates({
@@ -191,25 +191,25 @@ export function createServerRegistry({
   sealing,
   links,
 }: {
-  ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'webKeys'>;
+  ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'jwtVerifier'>;
   config: Pick<NodeConfig, 'access' | 'network' | 'podSecurity' | 'times'>;
   identity: Pick<StoredNodeIdentity, 'clusterId' | 'ranges'>;
   keys: NodeKeys;
-  records: Pick<ClusterRecords, 'sealedTrust' | 'access'>;
+  records: Pick<ClusterRecords, 'sealedTrust' | 'clientCertificates'>;
   sealing: Pick<EncryptionAtRest, 'proposer' | 'reader'>;
   /**
    * The server's links. Undefined only in a helper process that forwards to its server every request that needs them.
    */
   links: RegistryServerDependencies | undefined;
 }): Registry {
-  const { clock, random, log, crypto, http, webKeys } = ports;
+  const { clock, random, log, crypto, http, jwtVerifier } = ports;
   return createRegistry({
     ...links,
     clock,
     random,
     log,
     http,
-    webKeys,
+    jwtVerifier,
     proposer: sealing.proposer,
     reader: sealing.reader,
     tokens: createServiceAccountKeys({ crypto, keys, records }),
@@ -225,7 +225,7 @@ export function createServerRegistry({
     config: {
       serviceCidr: identity.ranges.services,
       secondServiceCidr: config.network.ipv6?.services ?? '',
-      outside: config.access ?? {},
+      externalAuth: config.access ?? {},
       ...(config.podSecurity === undefined ? {} : { podSecurity: config.podSecurity }),
       evictionTolerationSeconds: Math.round(config.times.podEvictionMs / 1000),
     },

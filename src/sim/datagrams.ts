@@ -71,7 +71,7 @@ export function createSimDatagrams(
         },
       });
     },
-    ask({ target, way, message, accept, timeoutMs }) {
+    ask({ target, transport, message, accept, timeoutMs }) {
       return new Promise((resolve, reject) => {
         const key = `${target.host}:${target.port}`;
         const late = clock.after(timeoutMs, () =>
@@ -86,7 +86,7 @@ export function createSimDatagrams(
             reject(new KontikiError('DATAGRAM_UNREACHABLE', `${key} cannot be reached: nobody listens there`, 'later'));
             return;
           }
-          listener.handle(Uint8Array.from(message), { address, way }, (reply) => {
+          listener.handle(Uint8Array.from(message), { address, transport }, (reply) => {
             const copy = Uint8Array.from(reply);
             clock.after(DELAY_MS, () => {
               if (!accept(copy)) return;

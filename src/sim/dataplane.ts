@@ -71,7 +71,7 @@ export function createSimDataplane(host: SimDataplaneHost): SimDataplane {
     },
     owns: () => host.owner === me,
     claimAddress: () => Promise.resolve(),
-    useCarrier: () => false,
+    useRemotePodDialer: () => false,
     attachPod(pod) {
       const refusal = refusalOf('attachPod');
       if (refusal !== undefined) return refusal;

@@ -98,7 +98,7 @@ export function createSimNetwork({ world, prng }: { world: SimWorld; prng: Prng 
 function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troubles): Transport {
   const { refused, accepted: doors } = troubles;
   return {
-    listen({ host, port, identity: first, frameBytesMax, accept, guests }) {
+    listen({ host, port, identity: first, frameBytesMax, accept, sharedPortServers }) {
       const error = fabric.unbindable.get(host);
       if (error !== undefined)
         return Promise.reject(
@@ -110,11 +110,11 @@ function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troub
         verifySimCertificate(certificatePem, authorityPem, place.clock.wallMs()) &&
         simKeyMatchesCertificate(certificatePem, privateKeyPem);
       const toGuests = async (end: SimTcpSocket, hello: Hello, name: string): Promise<SimAcceptResult> => {
-        const own = await guests?.identityFor(name);
+        const own = await sharedPortServers?.identityFor(name);
         if (own === undefined || !isTrusted(hello, own.authorityPem)) return { refused: distrust(`${host}:${port}`) };
         accepted.add(end);
         const peer = peerOf(hello.certificatePem, `${end.remote.name}:0`);
-        guests?.accept(linkOf(end, peer, { frameBytesMax, troubles, kind: hello.kind }), hello.kind, name);
+        sharedPortServers?.accept(linkOf(end, peer, { frameBytesMax, troubles, kind: hello.kind }), hello.kind, name);
         return { answer: own.certificatePem };
       };
       const listener = fabric.listen(place, {
@@ -123,7 +123,7 @@ function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troub
         accept(end, message) {
           const hello = message as Hello;
           const { kind, certificatePem, serverName } = hello;
-          if (guests !== undefined && serverName?.endsWith(guests.suffix) === true)
+          if (sharedPortServers !== undefined && serverName?.endsWith(sharedPortServers.suffix) === true)
             return { later: toGuests(end, hello, serverName) };
           if (!isTrusted(hello, identity.authorityPem)) return { refused: distrust(`${host}:${port}`) };
           if (kind === 'bulk' && refused.has(place.name))

@@ -68,7 +68,7 @@ function look(
     pods: pods(states),
     readings: metrics.map(() => readings(states)),
     rivals: ['shop/web'],
-    memory: EMPTY_SCALING_HISTORY,
+    history: EMPTY_SCALING_HISTORY,
     nowMs: NOW,
     ...facts,
   });
@@ -83,7 +83,7 @@ const many = (count: number, state: PodState): PodState[] => Array.from({ length
 
 test('an HPA doubles the Pods at twice the target, halves them at half the target, and ignores a deviation of 10%', (t) => {
   t.is(wanted(look(many(3, { used: 200 }))), 6);
-  t.is(wanted(look(many(4, { used: 50 }), { memory: longAgo })), 2);
+  t.is(wanted(look(many(4, { used: 50 }), { history: longAgo })), 2);
   for (const used of [91, 100, 110]) t.is(wanted(look(many(10, { used }))), undefined, `${used}m`);
   t.is(wanted(look(many(10, { used: 112 }))), 12);
 });
@@ -95,7 +95,7 @@ test("an HPA's status and Events report the measured metrics and the rescale", (
   t.like(decision.rescale, { from: 1, to: 4 });
   const done = completeScalingDecision(decision, NOW);
   t.is(
-    done.notes.map(({ type, reason, message }) => `${type} ${reason} ${message}`).join(),
+    done.events.map(({ type, reason, message }) => `${type} ${reason} ${message}`).join(),
     'Normal SuccessfulRescale New size: 4; reason: cpu resource utilization (percentage of request) above target',
   );
   t.like(done.status, { currentReplicas: 1, desiredReplicas: 4, lastScaleTime: '2026-12-20T12:00:00Z' });
@@ -116,7 +116,7 @@ test("an HPA's status and Events report the measured metrics and the rescale", (
   );
   const refused = completeScalingDecision(decision, NOW, 'it is locked');
   t.is(
-    refused.notes[0]?.message,
+    refused.events[0]?.message,
     'New size: 4; reason: cpu resource utilization (percentage of request) above target; error: it is locked',
   );
   t.is(refused.status.desiredReplicas, 1);
@@ -125,7 +125,7 @@ test("an HPA's status and Events report the measured metrics and the rescale", (
 test('an HPA counts Pods without metrics as idle when scaling up and as busy when scaling down', (t) => {
   t.is(wanted(look([...many(2, { used: 300 }), {}])), 6);
   t.is(wanted(look([...many(2, { used: 140 }), {}])), undefined);
-  t.is(wanted(look([...many(3, { used: 50 }), {}], { memory: longAgo })), undefined);
+  t.is(wanted(look([...many(3, { used: 50 }), {}], { history: longAgo })), undefined);
 });
 
 test('an HPA does not scale up because of the CPU usage of Pods that are still starting', (t) => {
@@ -144,7 +144,7 @@ test('an HPA without metrics reports FailedGetResourceMetric and does not scale'
     `False FailedGetResourceMetric: the HPA was unable to compute the replica count: ${why}`,
   );
   t.deepEqual(
-    decision.notes.map(({ reason, message }) => `${reason}: ${message}`),
+    decision.events.map(({ reason, message }) => `${reason}: ${message}`),
     [
       `FailedGetResourceMetric: ${why}`,
       `FailedComputeMetricsReplicas: invalid metrics (1 invalid out of 1), first error is: failed to get cpu resource metric value: ${why}`,
@@ -208,7 +208,7 @@ test('an HPA with several metrics uses the largest replica count, and does not s
   const grown = look(states, { spec, readings: [readings(states), busy] });
   t.like(grown.rescale, { to: 8, reason: 'pods metric requests above target' });
   const failing: MetricReading = { error: 'no custom metrics API (custom.metrics.k8s.io) registered' };
-  t.is(wanted(look(states, { spec, memory: longAgo, readings: [readings(states), failing] })), undefined);
+  t.is(wanted(look(states, { spec, history: longAgo, readings: [readings(states), failing] })), undefined);
   const rising = many(4, { used: 200 });
   t.is(wanted(look(rising, { spec, readings: [readings(rising), failing] })), 8);
 });
@@ -220,7 +220,7 @@ test('an HPA scales on External and Object metrics with a target value or averag
       external: { metric: { name: 'queue', selector: { matchLabels: { q: 'a' } } }, target: { type: 'x', ...target } },
     },
   ];
-  const facts = { readings: [{ total: 300_000 }], memory: longAgo };
+  const facts = { readings: [{ total: 300_000 }], history: longAgo };
   const shared = look(many(2, {}), { ...facts, spec: { metrics: queue({ averageValue: '30' }) } });
   t.is(wanted(shared), 4);
   t.regex(
@@ -244,17 +244,17 @@ test('an HPA scales on the ContainerResource metric of a single container', (t) 
   t.is(decision.status.currentMetrics?.[0]?.containerResource?.current.averageValue, '100Mi');
 });
 
-const BASE = { min: 1, max: 100, memory: EMPTY_SCALING_HISTORY, nowMs: NOW };
+const BASE = { min: 1, max: 100, history: EMPTY_SCALING_HISTORY, nowMs: NOW };
 
 test('an HPA scales down only to the highest recommendation of the last five minutes', (t) => {
-  const memory: ScalingHistory = {
+  const history: ScalingHistory = {
     changes: [],
     recommendations: [
       { atMs: NOW - 200_000, replicas: 7 },
       { atMs: NOW - 400_000, replicas: 10 },
     ],
   };
-  const held = limitScalingRate({ ...BASE, wanted: 2, current: 10, memory, behavior: undefined });
+  const held = limitScalingRate({ ...BASE, wanted: 2, current: 10, history, behavior: undefined });
   t.is(held.replicas, 7);
   t.is(held.able.reason, 'ScaleDownStabilized');
 });
@@ -265,12 +265,12 @@ test('HPA scaleDown policies from the Kubernetes documentation remove 10% or fou
     { type: 'Percent', value: 10, periodSeconds: 60 },
   ];
   const behavior = { scaleDown: { stabilizationWindowSeconds: 0, selectPolicy: 'Max', policies } };
-  let memory = EMPTY_SCALING_HISTORY;
+  let history = EMPTY_SCALING_HISTORY;
   let current = 80;
   const steps: number[] = [];
   for (let minute = 0; minute < 8; minute += 1) {
     const nowMs = NOW + minute * 61_000;
-    const next = limitScalingRate({ ...BASE, wanted: 10, current, memory, nowMs, behavior });
+    const next = limitScalingRate({ ...BASE, wanted: 10, current, history, nowMs, behavior });
     // Within the same minute nothing more is allowed.
     const again = limitScalingRate({
       ...BASE,
@@ -278,10 +278,10 @@ test('HPA scaleDown policies from the Kubernetes documentation remove 10% or fou
       current: next.replicas,
       nowMs: nowMs + 1000,
       behavior,
-      memory: recordScaleChange(next.memory, next.replicas - current, nowMs),
+      history: recordScaleChange(next.history, next.replicas - current, nowMs),
     });
     t.is(again.replicas, next.replicas);
-    memory = recordScaleChange(next.memory, next.replicas - current, nowMs);
+    history = recordScaleChange(next.history, next.replicas - current, nowMs);
     current = next.replicas;
     steps.push(current);
   }
@@ -296,8 +296,8 @@ test('HPA scaleUp honors selectPolicy Max, Min and Disabled, and the stabilizati
       { type: 'Percent', value: 100, periodSeconds: 15 },
     ],
   };
-  const up = (scaleUp: object, memory = EMPTY_SCALING_HISTORY) =>
-    limitScalingRate({ ...BASE, wanted: 50, current: 10, memory, behavior: { scaleUp } });
+  const up = (scaleUp: object, history = EMPTY_SCALING_HISTORY) =>
+    limitScalingRate({ ...BASE, wanted: 50, current: 10, history, behavior: { scaleUp } });
   t.is(up({ ...rules, selectPolicy: 'Max' }).replicas, 20);
   t.is(up({ ...rules, selectPolicy: 'Min' }).replicas, 12);
   t.is(up({ ...rules, selectPolicy: 'Disabled' }).replicas, 10);

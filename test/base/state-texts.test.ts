@@ -12,7 +12,9 @@ import { controlPlane } from '#test/support/control-plane.ts';
 test('every state of every controller, of a Pod and of a container has a description that fits into a chart', async (t) => {
   const { controllers } = await controlPlane();
   const states = [
-    ...controllers.lives().flatMap(({ kind, life }) => [...life.states.keys()].map((name) => ({ kind, name }))),
+    ...controllers
+      .lifecycles()
+      .flatMap(({ kind, lifecycle }) => [...lifecycle.states.keys()].map((name) => ({ kind, name }))),
     ...Object.entries(buildLifecycleGraphs()).flatMap(([kind, graph]) =>
       graph.states.flatMap(({ name, isChoice }) => (isChoice ? [] : [{ kind, name }])),
     ),

@@ -46,9 +46,9 @@ test('Turns does not retain finished callbacks while its queue is never empty', 
   let gone = 0;
   const ask = (count: number): void => {
     for (let i = 0; i < count; i += 1) {
-      const goOn = (): void => void (gone += i >= 0 ? 1 : 0);
-      seen.push(new WeakRef(goOn));
-      turns.take(goOn);
+      const resume = (): void => void (gone += i >= 0 ? 1 : 0);
+      seen.push(new WeakRef(resume));
+      turns.take(resume);
     }
   };
   ask(3 * PER_TURN);

@@ -68,12 +68,20 @@ function placement(shape: SchedulerShape): { perSecond: number; perCpuSecond: nu
   const search = new FeasibleNodeSearchState();
   const one = (made: ReturnType<typeof benchPod>, mustFit: boolean): void => {
     const pod = buildPodInfo(made);
-    const { node, unfit } = findBestNode(pod, snapshot, profile, search);
+    const { node, diagnosis } = findBestNode(pod, snapshot, profile, search);
     if (node !== undefined) {
       snapshot.place(pod, node.name);
       return;
     }
-    const found = findPreemptionVictims({ pod, unfit, snapshot, profile, budgets: [], going: new Map(), search });
+    const found = findPreemptionVictims({
+      pod,
+      diagnosis,
+      snapshot,
+      profile,
+      budgets: [],
+      pendingVictims: new Map(),
+      search,
+    });
     if (found === undefined) {
       if (mustFit) throw new Error(`${shape.name}: a Pod found no node`);
       return;

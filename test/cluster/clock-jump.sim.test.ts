@@ -9,25 +9,25 @@ const DAY_MS = 86_400_000;
 
 test('a revoked kubeconfig stays revoked and a join token stays valid after a clock jump made both look expired', async (t) => {
   const { clock, move, jump } = byHand();
-  const { access, tokens } = createClusterRecords({ ...memoryReplica(), clock });
+  const { clientCertificates, tokens } = createClusterRecords({ ...memoryReplica(), clock });
   const addOthers = async (name: string): Promise<void> => {
-    await access.register(name, { name }, clock.wallMs());
+    await clientCertificates.register(name, { name }, clock.wallMs());
     await tokens.allow(name, {}, clock.wallMs());
   };
-  await access.register('f1', { name: 'ann', expiresMs: 10 * DAY_MS }, 0);
-  await access.withdraw('ann', 0);
+  await clientCertificates.register('f1', { name: 'ann', expiresMs: 10 * DAY_MS }, 0);
+  await clientCertificates.withdraw('ann', 0);
   await tokens.allow('aaaaaaaa1', { expiresMs: 10 * DAY_MS }, 0);
   move(DAY_MS);
   jump(20 * DAY_MS);
   await addOthers('bbbbbbbb1');
   jump(-20 * DAY_MS);
   await addOthers('cccccccc1');
-  t.true(access.isWithdrawn('f1'));
+  t.true(clientCertificates.isWithdrawn('f1'));
   t.true(await tokens.isGood('aaaaaaaa1', clock.wallMs()));
 
   move(10 * DAY_MS);
   await addOthers('dddddddd1');
-  t.false(access.local().has('f1'));
+  t.false(clientCertificates.local().has('f1'));
   t.false((await tokens.list()).some(({ id }) => id === 'aaaaaaaa'));
 });
 

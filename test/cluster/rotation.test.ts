@@ -98,7 +98,7 @@ test('a trust root is rotated automatically when a third of its lifetime is left
 test('a former authority stays trusted while kubeconfigs and Pods need it, but not forever', async (t) => {
   const c = await lab();
   const register = (fingerprint: string, name: string, node?: string) =>
-    c.records.access.register(fingerprint, { name, ...(node && { node }), madeMs: 0 }, c.clock.wallMs());
+    c.records.clientCertificates.register(fingerprint, { name, ...(node && { node }), madeMs: 0 }, c.clock.wallMs());
   await register('aaaaaaaa1', 'kubernetes-admin', 'a');
   await register('bbbbbbbb1', 'berta');
   c.setPods(['Pod default/old']);
@@ -123,15 +123,19 @@ test('a former authority stays trusted while kubeconfigs and Pods need it, but n
 
   // The node gets a new kubeconfig, but copies of the old one may still be in use.
   const next = { authority: 'kontiki-client-ca-2', servers: ['kontiki-serving-ca-2'] };
-  await c.records.access.register('cccccccc1', { name: 'kubernetes-admin', node: 'a', ...next }, c.clock.wallMs());
-  await c.records.access.withdraw('berta', c.clock.wallMs());
+  await c.records.clientCertificates.register(
+    'cccccccc1',
+    { name: 'kubernetes-admin', node: 'a', ...next },
+    c.clock.wallMs(),
+  );
+  await c.records.clientCertificates.withdraw('berta', c.clock.wallMs());
   await c.pass(60_000);
   t.deepEqual((await c.rootOf('client')).waitsFor, ['kubeconfig aaaaaaaa (kubernetes-admin, copies from a)']);
   await c.pass(31 * DAY_MS, 50);
   t.like(await c.rootOf('client'), { state: 'stable', others: [] }, 'nobody has used a copy for a month');
   t.is((await c.rootOf('serving')).state, 'signing', 'the Pod runs on');
   t.deepEqual(
-    (await c.records.access.list()).map(({ id }) => id),
+    (await c.records.clientCertificates.list()).map(({ id }) => id),
     ['cccccccc'],
     'those of an authority that has ended are forgotten',
   );

@@ -45,7 +45,7 @@ async function fixture(ports?: number[]) {
   const state = { isOver: false, may: true };
   const pod = { metadata: { name: 'site', namespace: 'default', uid: 'u' }, spec: { nodeName: 'n1', containers: [] } };
   const registry = {
-    judgeToken: () => Promise.resolve(state.isOver ? { ok: false, why: '' } : { ok: true, identity: ANN }),
+    authenticateToken: () => Promise.resolve(state.isOver ? { ok: false, why: '' } : { ok: true, identity: ANN }),
     requireAllowed() {
       if (!state.may) throw new Error('forbidden');
     },

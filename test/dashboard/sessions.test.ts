@@ -157,7 +157,7 @@ test('the dashboard deletes its records of expired tokens when the next token is
   const spend = (id: string) => {
     const issuedMs = f.clock.wallMs();
     const ends = { expiresMs: issuedMs + 60_000, untilMs: Infinity };
-    return f.run(f.registry.spendToken({ id, identity: { user: 'ann', groups: [] }, issuedMs, ...ends }));
+    return f.run(f.registry.revokeToken({ id, identity: { user: 'ann', groups: [] }, issuedMs, ...ends }));
   };
   t.true(await spend('a'));
   t.false(await spend('a'));

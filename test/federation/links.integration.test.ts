@@ -70,7 +70,7 @@ async function listen(
     frameBytesMax: 1 << 23,
     accept: (link) => link.close('a test'),
     identity: { ...of.credentials, authorityPem: of.certificatePem },
-    guests: {
+    sharedPortServers: {
       suffix: FEDERATION_SNI_SUFFIX,
       identityFor: (serverName) => {
         const other = of.others[parseFederationSniName(serverName)?.member ?? ''];

@@ -56,7 +56,7 @@ async function twoNodes(
     if (way !== ways.at(-1)) ways.push(way);
   });
 
-  async function cross(routes: readonly PodRoute[]): Promise<PodRouteTestResult[]> {
+  async function testRoutes(routes: readonly PodRoute[]): Promise<PodRouteTestResult[]> {
     await new Promise<void>((resolve) => void clock.after(1000, resolve));
     const echoOf = (isTunnel: boolean): PodRouteEchoResult =>
       running.size < 2 ? 'none' : carries[isTunnel ? 'tunnel' : 'direct'];
@@ -70,7 +70,7 @@ async function twoNodes(
   const logs = { a: memoryLog(clock), b: memoryLog(clock) };
   function start(nodeName: 'a' | 'b'): void {
     const log = logs[nodeName];
-    const probe = crossHostSelfTestProbe({ clock, log, dataplane: { cross }, cache, client: admin, nodeName });
+    const probe = crossHostSelfTestProbe({ clock, log, dataplane: { testRoutes }, cache, client: admin, nodeName });
     running.set(nodeName, createSelfTests({ clock, log, probes: [SERVICES, probe] }));
     running.get(nodeName)!.start();
   }

@@ -109,7 +109,7 @@ export async function bench(
           version: 'v1.36.0',
           system: { os: 'linux', architecture: 'amd64', kernel: '6', image: 'sim', machineId: 'm', bootId: 'b' },
           limits: () => Promise.resolve([]),
-          room: () => Promise.resolve(self.room),
+          measureFreeResources: () => Promise.resolve(self.room),
           staticPods: () => Promise.resolve(self.files),
           ...self.settings,
         },

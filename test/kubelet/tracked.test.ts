@@ -27,7 +27,12 @@ for (const [containers, previous] of [
     const state = { terminated: { exitCode: 0, containerID: 'docker://last' } };
     const status = { ...SPEC, state, imageID: '', ready: true, restartCount: containers.length - 1 };
     const pod: Pod = { metadata: { name: 'p' }, status: { phase: 'Failed', initContainerStatuses: [status] } };
-    const seen = { takenAtMs: 0, sandboxes: [], containers: [...containers] };
-    const tracked = trackContainer(SPEC, 'init', { pod, sandboxId: undefined, seen, stops: { of: () => undefined } });
+    const listing = { takenAtMs: 0, sandboxes: [], containers: [...containers] };
+    const tracked = trackContainer(SPEC, 'init', {
+      pod,
+      sandboxId: undefined,
+      listing,
+      stops: { of: () => undefined },
+    });
     t.deepEqual([tracked.current?.id, tracked.previous?.id], ['last', previous]);
   });

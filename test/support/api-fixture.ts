@@ -36,7 +36,7 @@ type Options = Pick<
   | 'http'
   | 'tokens'
   | 'measureNode'
-  | 'webKeys'
+  | 'jwtVerifier'
   | 'isFederated'
   | 'settingsChecks'
   | 'podCidrOf'

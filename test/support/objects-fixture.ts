@@ -66,7 +66,7 @@ export function objectsFixture(): ObjectsFixture {
   const parts = {
     decoded: new DecodedObjectCache(),
     kinds: BUILT_IN,
-    turns: new EventLoopTurnQueue(clock, WATCHES_PER_TURN_MAX),
+    turnQueue: new EventLoopTurnQueue(clock, WATCHES_PER_TURN_MAX),
   };
   const storeQuota = new StoreQuota({ clock, reader });
   const core = { storeQuota, clock, log, random, proposer, reader, ...parts } as unknown as RegistryCore;

@@ -60,7 +60,7 @@ export async function pageServer(
             http,
             clock,
             random,
-            judge: registry.judgeToken,
+            authenticateToken: registry.authenticateToken,
             login: (identity, untilMs) => own.loginOf(identity, untilMs),
           }),
           ...more,
@@ -70,8 +70,8 @@ export async function pageServer(
     {
       tokens: keys,
       http,
-      webKeys: createJwtSignatureVerifier(),
-      ...(oidc !== undefined && { config: { outside: { oidc } } }),
+      jwtVerifier: createJwtSignatureVerifier(),
+      ...(oidc !== undefined && { config: { externalAuth: { oidc } } }),
     },
   );
   const url = `https://127.0.0.1:${server.port}/ui/`;

@@ -131,7 +131,7 @@ real('an agent cannot open a volume on another node unless it has a copy of it o
   const ignored = (): void => undefined;
   const thief = new VolumeLinks(machine, {
     received: ignored,
-    answererFor: () => async function* () {},
+    contentHandlerFor: () => async function* () {},
     lost: ignored,
     left: ignored,
     asked: ignored,
@@ -901,7 +901,7 @@ test('a volume process does not talk to a peer with a different protocol version
   const events: VolumeLinkEvents = {
     received: (from, volume, message) => void received.push(`${from} ${volume} ${message.type}`),
     answered: ignored,
-    answererFor: () => async function* () {},
+    contentHandlerFor: () => async function* () {},
     lost: ignored,
     left: ignored,
     asked: ignored,

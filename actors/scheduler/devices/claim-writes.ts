@@ -20,7 +20,7 @@ export interface ResourceClaimWriter {
    */
   reserve(
     bindings: readonly PodBinding[],
-    errand: LeaderWriteContext,
+    writeContext: LeaderWriteContext,
     failed: (binding: PodBinding, error: unknown) => void,
   ): Promise<PodBinding[]>;
 }
@@ -77,34 +77,34 @@ export function createResourceClaimWriter(setup: {
    * attempt took effect or never will. A new leader has applied all writes of the previous leader, so it need not
    * resolve them.
    */
-  const write = async (users: Users, errand: LeaderWriteContext): Promise<Map<PodInfo, Error>> => {
+  const write = async (users: Users, writeContext: LeaderWriteContext): Promise<Map<PodInfo, Error>> => {
     const onDoubt = (error: unknown): void =>
       log.warn('the outcome of ResourceClaim updates is unknown; their Pods stay pending', {
         claims: [...users.keys()].slice(0, 10).join(', '),
         error: errorMessageOf(error),
       });
     const attempt = async (isInDoubt: boolean): Promise<Map<PodInfo, Error>> => {
-      const refused = await writeClaims(users, errand.term);
+      const refused = await writeClaims(users, writeContext.term);
       // The rejection may be caused by our own earlier write, which the cache may not have seen yet.
       if (isInDoubt && refused.size > 0) await Promise.all([...users.keys()].map(learn));
       return refused;
     };
     try {
-      return await writeUntilOutcomeKnown(attempt, errand, { clock, onDoubt });
+      return await writeUntilOutcomeKnown(attempt, writeContext, { clock, onDoubt });
     } catch (error) {
       return new Map([...users.values()].flatMap((pods) => [...pods].map((info) => [info, error as Error])));
     }
   };
 
   return {
-    async reserve(bindings, errand, failed) {
+    async reserve(bindings, writeContext, failed) {
       const users = new Map<string, Set<PodInfo>>();
       for (const { info } of bindings) {
         devices.sending(info.uid);
         for (const { claim } of info.devices)
           if (claim !== undefined) users.set(claim, (users.get(claim) ?? new Set()).add(info));
       }
-      const refused = await write(users, errand);
+      const refused = await write(users, writeContext);
       const ready: PodBinding[] = [];
       for (const binding of bindings) {
         devices.settled(binding.info.uid);

@@ -16,20 +16,23 @@ export const interPodAffinityPlugin: SchedulerPlugin = {
   name: 'InterPodAffinity',
   filter(pod, snapshot) {
     const repelling = snapshot.repelling(pod);
-    if (repelling.length === 0 && pod.near.length === 0 && pod.apart.length === 0) return undefined;
-    const countsOf = (terms: PodInfo['near']) =>
+    if (repelling.length === 0 && pod.affinityTerms.length === 0 && pod.antiAffinityTerms.length === 0)
+      return undefined;
+    const countsOf = (terms: PodInfo['affinityTerms']) =>
       terms.map((term) => ({ term, counts: snapshot.counts({ selection: term, topologyKey: term.topologyKey }) }));
-    const near = countsOf(pod.near);
-    const apart = countsOf(pod.apart);
-    const isOfItsGroup = pod.near.every((term) => term.selects(pod, snapshot.namespaceLabels));
+    const affinity = countsOf(pod.affinityTerms);
+    const antiAffinity = countsOf(pod.antiAffinityTerms);
+    const isOfItsGroup = pod.affinityTerms.every((term) => term.selects(pod, snapshot.namespaceLabels));
     // The counts of the Pods that share this Pod's affinity group, meaning that they match all its affinity terms.
     const group =
-      isOfItsGroup && near.length > 1
-        ? near.map(({ term: { topologyKey } }) => snapshot.counts({ selection: allOf(pod.near), topologyKey }))
-        : near.map(({ counts }) => counts);
+      isOfItsGroup && affinity.length > 1
+        ? affinity.map(({ term: { topologyKey } }) =>
+            snapshot.counts({ selection: allOf(pod.affinityTerms), topologyKey }),
+          )
+        : affinity.map(({ counts }) => counts);
     const isNear = (node: NodeInfo): boolean => {
       let all = true;
-      for (const { term, counts } of near) {
+      for (const { term, counts } of affinity) {
         const domain = node.domain(term.topologyKey);
         if (domain === undefined) return false;
         if (counts.in(domain) === 0) all = false;
@@ -39,8 +42,8 @@ export const interPodAffinityPlugin: SchedulerPlugin = {
     };
     return {
       refuse(node) {
-        if (near.length > 0 && !isNear(node)) return NOT_NEAR;
-        for (const { term, counts } of apart) {
+        if (affinity.length > 0 && !isNear(node)) return NOT_NEAR;
+        for (const { term, counts } of antiAffinity) {
           const domain = node.domain(term.topologyKey);
           if (domain !== undefined && counts.in(domain) > 0) return NOT_APART;
         }
@@ -79,7 +82,7 @@ export const interPodAffinityPlugin: SchedulerPlugin = {
     };
   },
   mayHelp(pod, change) {
-    if (change.type === 'podPlaced') return pod.near.length > 0;
+    if (change.type === 'podPlaced') return pod.affinityTerms.length > 0;
     return (
       change.type === 'node' ||
       change.type === 'podGone' ||
@@ -94,7 +97,7 @@ export const interPodAffinityPlugin: SchedulerPlugin = {
 };
 
 /** Returns the selection of the Pods that match all terms. */
-const allOf = (terms: PodInfo['near']): PodSelection => ({
+const allOf = (terms: PodInfo['affinityTerms']): PodSelection => ({
   key: `all ${JSON.stringify(terms.map(({ key }) => key))}`,
   selects: (pod, namespaces) => terms.every((term) => term.selects(pod, namespaces)),
 });

@@ -8,7 +8,7 @@ export type DatagramTransport = 'udp' | 'tcp';
 export interface DatagramClient {
   /** The client's address, without its port. */
   address: string;
-  way: DatagramTransport;
+  transport: DatagramTransport;
 }
 
 export interface DatagramServer {
@@ -44,7 +44,7 @@ export interface Datagrams {
    */
   ask(options: {
     target: DatagramTarget;
-    way: DatagramTransport;
+    transport: DatagramTransport;
     message: Uint8Array;
     accept: (reply: Uint8Array) => boolean;
     timeoutMs: number;

@@ -21,7 +21,7 @@ export interface DataplaneCapabilities {
   needsPodSource?: boolean;
   /** The needed ports that the machine's firewall closes; absent if it blocks nothing. */
   closedPorts?: number[];
-  /** True if the node responds to the test packets that the method `cross` sends between machines. */
+  /** True if the node responds to the test packets that the method `testRoutes` sends between machines. */
   answersSelfTest?: true;
   /** The public key of this machine's end of encrypted links; absent if it has none. */
   publicKey?: string;
@@ -262,7 +262,7 @@ export interface Dataplane {
    * Sets the dialer that carries connections to Pods of other machines over the links between nodes. Returns true if
    * those Pods are reachable only through this dialer.
    */
-  useCarrier(carrier: RemotePodDialer): boolean;
+  useRemotePodDialer(dialer: RemotePodDialer): boolean;
   /** Connects a Pod to the network; each node does this for its own Pods. Idempotent. */
   attachPod(attachment: PodNetworkAttachment): Promise<void>;
   detachPod(podUid: string): Promise<void>;
@@ -290,7 +290,7 @@ export interface Dataplane {
    * responds to such packets from then on. Each node calls it. The results are in the order of the routes. Absent where
    * Pods have no routes. Rejects if the test cannot run.
    */
-  cross?(routes: readonly PodRoute[]): Promise<PodRouteTestResult[]>;
+  testRoutes?(routes: readonly PodRoute[]): Promise<PodRouteTestResult[]>;
   /**
    * Replaces the routes to the Pods of all other machines; only the owner calls it. It is cheap when nothing differs.
    */

@@ -62,7 +62,7 @@ export interface Ports {
    */
   lastingRelay?: RestartSafeRelay;
   /** The port for OpenID signing keys. If absent, this node cannot verify tokens of OpenID issuers. */
-  webKeys?: JwtSignatureVerifier;
+  jwtVerifier?: JwtSignatureVerifier;
   /** The runner for user policies. If absent, this node cannot run them. */
   policies?: UserPolicyRunner;
   /** If absent, no faults can be injected into this node's Pods. */

@@ -76,7 +76,7 @@ export interface Transport {
     accept: (link: TransportLink, kind: LinkKind) => void;
     /** Takes the links that were opened with `isSide`. Without it they are refused. */
     acceptSide?: (link: TransportLink) => void;
-    guests?: SharedPortServers | undefined;
+    sharedPortServers?: SharedPortServers | undefined;
   }): Promise<LinkListener>;
   /** Opens a link to another node. @throws NETWORK_UNREACHABLE, NETWORK_TIMEOUT, NETWORK_CERTIFICATE. */
   connect(options: {

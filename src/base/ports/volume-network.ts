@@ -43,7 +43,7 @@ export interface VolumePeerHandler {
    * format; otherwise the listener must close the connection.
    */
   linked(caller: VolumePeerIdentity, connection: VolumeConnection, isCompatible: boolean): void;
-  answererFor(caller: VolumePeerIdentity): VolumeContentHandler;
+  contentHandlerFor(caller: VolumePeerIdentity): VolumeContentHandler;
 }
 
 export interface VolumeServerHandle {

@@ -73,7 +73,7 @@ export interface Replica {
   /**
    * Returns samples of the store's past revisions, oldest first: one for each second in which something was written.
    */
-  moments(): readonly RevisionAtTime[];
+  revisionTimes(): readonly RevisionAtTime[];
   /** Returns the leader losses that this process has observed, oldest first. */
   lostLeaders(): readonly LeaderLossEvent[];
   /** Sets the one listener for roles, votes and overwritten entries, and calls it with the present state. */
@@ -163,8 +163,8 @@ class Member implements Replica, ReplicaContext {
     this.consensus.start();
   }
 
-  moments(): readonly RevisionAtTime[] {
-    return this.state.moments;
+  revisionTimes(): readonly RevisionAtTime[] {
+    return this.state.revisionTimes;
   }
 
   lostLeaders(): readonly LeaderLossEvent[] {

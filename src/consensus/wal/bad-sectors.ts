@@ -23,15 +23,15 @@ export interface UnreadableRange {
 
 export interface BadSectorTolerantFile extends Pick<DiskFile, 'read' | 'size' | 'close'> {
   /** The unreadable pages found so far. */
-  readonly holes: readonly UnreadableRange[];
+  readonly unreadableRanges: readonly UnreadableRange[];
 }
 
 /** Opens a file for reading, tolerating bad sectors. @throws those of the disk. */
 export async function openToleratingBadSectors(disk: Disk, path: string): Promise<BadSectorTolerantFile> {
   const file = await disk.open(path);
-  const holes: UnreadableRange[] = [];
+  const unreadableRanges: UnreadableRange[] = [];
   return {
-    holes,
+    unreadableRanges,
     size: () => file.size(),
     close: () => file.close(),
     read: async (offset, length) => {
@@ -39,7 +39,10 @@ export async function openToleratingBadSectors(disk: Disk, path: string): Promis
         return await file.read(offset, length);
       } catch (error) {
         if (!isKontikiError(error, 'DISK_IO')) throw error;
-        return await readAround(file, holes, { from: offset, to: Math.min(offset + length, await file.size()) });
+        return await readAround(file, unreadableRanges, {
+          from: offset,
+          to: Math.min(offset + length, await file.size()),
+        });
       }
     },
   };
@@ -53,7 +56,7 @@ export async function readToleratingBadSectors(
 ): Promise<{ bytes: Uint8Array; holes: readonly UnreadableRange[] }> {
   const file = await openToleratingBadSectors(disk, path);
   try {
-    return { bytes: await file.read(0, length ?? (await file.size())), holes: file.holes };
+    return { bytes: await file.read(0, length ?? (await file.size())), holes: file.unreadableRanges };
   } finally {
     await file.close();
   }

@@ -20,7 +20,7 @@ import type { WalSegmentFiles, RecoveredWalContents, RaftLogTerms } from './segm
 import type { WritableWalContext } from './safeguards.ts';
 
 export class DurableWalState {
-  readonly #place: WritableWalContext;
+  readonly #context: WritableWalContext;
   readonly #segments: WalSegmentFiles;
   readonly #clock: Clock | undefined;
   readonly #onRoll: () => void;
@@ -41,25 +41,25 @@ export class DurableWalState {
   #syncSinceMs: number | undefined;
 
   constructor(from: {
-    place: WritableWalContext;
+    context: WritableWalContext;
     segments: WalSegmentFiles;
-    found: RecoveredWalContents;
+    contents: RecoveredWalContents;
     clock: Clock | undefined;
     /** Called after a new segment was started. */
     onRoll: () => void;
   }) {
-    const { place, segments, found, clock, onRoll } = from;
-    this.#place = place;
+    const { context, segments, contents, clock, onRoll } = from;
+    this.#context = context;
     this.#segments = segments;
     this.#clock = clock;
     this.#onRoll = onRoll;
-    this.#terms = found.terms;
-    this.#hardState = found.hardState;
-    this.#snapshot = found.snapshot;
-    this.#epoch = found.epoch;
-    this.#endsWithSnapshot = found.snapshot !== undefined;
-    this.#chain = found.chain;
-    this.#end = found.end;
+    this.#terms = contents.terms;
+    this.#hardState = contents.hardState;
+    this.#snapshot = contents.snapshot;
+    this.#epoch = contents.epoch;
+    this.#endsWithSnapshot = contents.snapshot !== undefined;
+    this.#chain = contents.chain;
+    this.#end = contents.end;
   }
 
   get snapshot(): WalSnapshotRecord | undefined {
@@ -89,14 +89,14 @@ export class DurableWalState {
   /** Writes one batch, which is durable when this resolves. */
   async write(parts: readonly WalBatchPart[]): Promise<void> {
     const before = { hardState: this.#hardState, snapshot: this.#snapshot, lastIndex: this.#terms.lastIndex };
-    const { records, hardState, snapshot } = this.#place.safeguards.recordsOf(parts, before);
+    const { records, hardState, snapshot } = this.#context.safeguards.recordsOf(parts, before);
     const epoch = this.#epoch + 1;
     const hasSnapshot = parts.some((part) => part.snapshot !== undefined);
     const room = this.#segments.roomFor(hasSnapshot);
     if (this.#end + maxWalBatchBytes(records) <= room) {
       const batch = encodeWalBatch(records, { seed: this.#segments.seed, epoch, previous: this.#chain });
       await this.#segments.file.write(this.#end, batch.chunks);
-      await this.#timed(() => this.#place.safeguards.syncBatch(this.#segments.file, parts));
+      await this.#timed(() => this.#context.safeguards.syncBatch(this.#segments.file, parts));
       this.#end += batch.bytes;
       this.#chain = batch.chain;
     } else {

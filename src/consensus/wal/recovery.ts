@@ -36,7 +36,7 @@ export const TORN_WRITE_MESSAGE = 'truncated an incomplete write at the end of t
 export type ReplayedWalState = Pick<RecoveredWalContents, 'entries' | 'snapshot' | 'hardState'>;
 
 /** Reads and validates the whole log. @throws WAL_CORRUPT, WAL_FOREIGN, WAL_VERSION, and those of the disk. */
-export async function recoverWal(place: WalContext, names: string[]): Promise<RecoveredWalContents> {
+export async function recoverWal(context: WalContext, names: string[]): Promise<RecoveredWalContents> {
   const found: RecoveredWalContents = {
     hardState: { currentTerm: 0, votedFor: undefined, commitIndex: 0 },
     snapshot: undefined,
@@ -50,19 +50,19 @@ export async function recoverWal(place: WalContext, names: string[]): Promise<Re
     toErase: [],
     cutOff: undefined,
   };
-  const synced = await readWalEndMarker(place, names);
-  for (const segment of await readSegments(place, names)) replaySegment(place, found, segment);
-  if ((place.safeguards ?? WAL_SAFEGUARDS).isMissing(found.epoch, synced.epoch)) {
+  const synced = await readWalEndMarker(context, names);
+  for (const segment of await readSegments(context, names)) replaySegment(context, found, segment);
+  if ((context.safeguards ?? WAL_SAFEGUARDS).isMissing(found.epoch, synced.epoch)) {
     const last = found.segments.at(-1);
-    place.mark?.('wal: damage told from a torn tail by the note');
-    throw walCorruptError(place, {
+    context.mark?.('wal: damage told from a torn tail by the note');
+    throw walCorruptError(context, {
       segment: last === undefined ? 'segments' : walSegmentFileName(last.id),
       offset: found.end,
       index: lastIndexOf(found) + 1,
       why: `batch ${synced.epoch} up to index ${synced.index} was on the disk, the log ends at batch ${found.epoch}`,
     });
   }
-  checkContents(place, found);
+  checkContents(context, found);
   return found;
 }
 
@@ -79,12 +79,12 @@ interface ReadSegment {
  * it had been released, and its directory entry reappeared after a crash. The predecessor is usually the next older
  * file, so that file is prefetched.
  */
-async function readSegments(place: WalContext, names: string[]): Promise<ReadSegment[]> {
+async function readSegments(context: WalContext, names: string[]): Promise<ReadSegment[]> {
   const ids = names.map(walSegmentIdOf).filter((id) => id !== undefined);
   const reads = new Map<number, ReturnType<typeof readToleratingBadSectors>>();
   const begin = (id: number): ReturnType<typeof readToleratingBadSectors> => {
     const reading =
-      reads.get(id) ?? readToleratingBadSectors(place.disk, `${place.directory}/${walSegmentFileName(id)}`);
+      reads.get(id) ?? readToleratingBadSectors(context.disk, `${context.directory}/${walSegmentFileName(id)}`);
     reads.set(id, reading);
     return reading;
   };
@@ -98,7 +98,7 @@ async function readSegments(place: WalContext, names: string[]): Promise<ReadSeg
       // Ignore a prefetch error here; it is reported if this file turns out to be the predecessor.
       if (older.length > 0) begin(Math.max(...older)).catch(() => undefined);
       const { bytes, holes } = await reading;
-      const header = checkHeader(place, id, bytes);
+      const header = checkHeader(context, id, bytes);
       segments.push({ header, bytes, holes, ends });
       ends = { offset: header.previousEnd, chain: header.previousChain };
       id = header.previousId;
@@ -109,25 +109,25 @@ async function readSegments(place: WalContext, names: string[]): Promise<ReadSeg
   return segments.toReversed();
 }
 
-function checkHeader(place: WalContext, id: number, bytes: Uint8Array): WalSegmentHeader {
+function checkHeader(context: WalContext, id: number, bytes: Uint8Array): WalSegmentHeader {
   const header = decodeSegmentHeader(bytes);
   const segment = walSegmentFileName(id);
   if (header === undefined)
-    throw walCorruptError(place, { segment, offset: 0, index: 0, why: 'its header does not validate' });
+    throw walCorruptError(context, { segment, offset: 0, index: 0, why: 'its header does not validate' });
   if (header.version > walFormatVersion) {
-    const message = `${place.directory}/${segment} has format ${header.version}, this release reads up to ${walFormatVersion}`;
+    const message = `${context.directory}/${segment} has format ${header.version}, this release reads up to ${walFormatVersion}`;
     throw new KontikiError('WAL_VERSION', `${message}; run the newer release`, 'never');
   }
-  if (header.clusterId !== place.clusterId || header.nodeId !== place.nodeId) {
+  if (header.clusterId !== context.clusterId || header.nodeId !== context.nodeId) {
     throw new KontikiError(
       'WAL_FOREIGN',
-      `${place.directory} belongs to node ${header.nodeId} of cluster ${header.clusterId}, ` +
-        `this is node ${place.nodeId} of cluster ${place.clusterId}; give each node a data directory of its own`,
+      `${context.directory} belongs to node ${header.nodeId} of cluster ${header.clusterId}, ` +
+        `this is node ${context.nodeId} of cluster ${context.clusterId}; give each node a data directory of its own`,
       'never',
     );
   }
   if (header.segmentId !== id) {
-    throw walCorruptError(place, {
+    throw walCorruptError(context, {
       segment,
       offset: 0,
       index: header.firstIndex,
@@ -139,7 +139,7 @@ function checkHeader(place: WalContext, id: number, bytes: Uint8Array): WalSegme
 
 /** Replays the batches up to the end of the segment. Only complete batches are replayed. */
 function replaySegment(
-  place: WalContext,
+  context: WalContext,
   found: RecoveredWalContents,
   { header, bytes, holes, ends }: ReadSegment,
 ): void {
@@ -156,19 +156,19 @@ function replaySegment(
       const index = lastIndexOf(found) + 1;
       const offset = position;
       if (ends !== undefined)
-        throw walCorruptError(place, { segment, offset, index, why: 'a later segment follows it' });
+        throw walCorruptError(context, { segment, offset, index, why: 'a later segment follows it' });
       if (position === walSectorBytes)
-        throw walCorruptError(place, { segment, offset, index, why: 'its first batch is damaged' });
+        throw walCorruptError(context, { segment, offset, index, why: 'its first batch is damaged' });
       if (isWalTailUnreadable(bytes, holes, { position, seed, chain }))
-        throw walCorruptError(place, { segment, offset, index, why: 'the disk cannot read what follows' });
-      const leftovers = checkTail(place, found, { bytes, seed, position, segment });
+        throw walCorruptError(context, { segment, offset, index, why: 'the disk cannot read what follows' });
+      const leftovers = checkTail(context, found, { bytes, seed, position, segment });
       found.cutOff = declaredLastEntryOfBatch(bytes, position, { previous: chain, epoch: found.epoch + 1 });
       found.toErase = [...holes.filter(({ from }) => from >= position), ...leftovers];
       break;
     }
     for (const record of batch.records) {
       const decoded = decodeWalRecord(record);
-      if (decoded === undefined) throw unknownRecord(place, segment, record);
+      if (decoded === undefined) throw unknownRecord(context, segment, record);
       replayWalRecord(found, decoded);
       if (decoded.type === 'entry') here.maxIndex = Math.max(here.maxIndex, decoded.entry.index);
     }
@@ -240,7 +240,7 @@ export function isWalTailUnreadable(
  * batch's vote for the newest. The first sector stays as evidence of the torn write (doubt.ts).
  */
 function checkTail(
-  place: WalContext,
+  context: WalContext,
   found: RecoveredWalContents,
   at: { bytes: Uint8Array; seed: number; position: number; segment: string },
 ): { from: number; to: number }[] {
@@ -252,15 +252,15 @@ function checkTail(
     torn = torn || record.epoch === found.epoch + 1;
     if (offset > at.position) leftovers.push({ from: offset, to: offset + walSectorBytes });
     // This record's batch was started only after the previous batch had been synced.
-    if ((place.safeguards ?? WAL_SAFEGUARDS).isMissing(found.epoch, record.epoch - 1)) {
-      place.mark?.('wal: damage told from a torn tail by a later batch');
+    if ((context.safeguards ?? WAL_SAFEGUARDS).isMissing(found.epoch, record.epoch - 1)) {
+      context.mark?.('wal: damage told from a torn tail by a later batch');
       const why = `the batch here does not validate, but batch ${record.epoch} behind it at offset ${offset} does`;
-      throw walCorruptError(place, { segment: at.segment, offset: at.position, index: lastIndexOf(found) + 1, why });
+      throw walCorruptError(context, { segment: at.segment, offset: at.position, index: lastIndexOf(found) + 1, why });
     }
   }
   if (torn || at.bytes.subarray(at.position, at.position + 4).some((byte) => byte !== 0)) {
-    place.mark?.('wal: torn tail cut');
-    place.log.info(TORN_WRITE_MESSAGE, {
+    context.mark?.('wal: torn tail cut');
+    context.log.info(TORN_WRITE_MESSAGE, {
       segment: at.segment,
       offset: at.position,
       index: lastIndexOf(found) + 1,
@@ -296,18 +296,23 @@ function lastIndexOf({ entries, snapshot }: RecoveredWalContents): number {
 }
 
 /** Checks the invariants that hold for any log that this program has written. */
-function checkContents(place: WalContext, found: RecoveredWalContents): void {
+function checkContents(context: WalContext, found: RecoveredWalContents): void {
   const { hardState, snapshot, entries, end, segments } = found;
   const wanted = (snapshot?.meta.index ?? 0) + 1;
   const first = entries[0]?.index ?? wanted;
   if (first !== wanted) {
     const why = `the entries begin at index ${first}; what was before it is missing`;
-    throw walCorruptError(place, { segment: walSegmentFileName(segments[0]?.id ?? 0), offset: 0, index: wanted, why });
+    throw walCorruptError(context, {
+      segment: walSegmentFileName(segments[0]?.id ?? 0),
+      offset: 0,
+      index: wanted,
+      why,
+    });
   }
   const last = lastIndexOf(found);
   if (hardState.commitIndex > last) {
     const why = `index ${hardState.commitIndex} was committed, the log ends at ${last}`;
-    throw walCorruptError(place, {
+    throw walCorruptError(context, {
       segment: walSegmentFileName(segments.at(-1)?.id ?? 0),
       offset: end,
       index: last + 1,
@@ -319,15 +324,18 @@ function checkContents(place: WalContext, found: RecoveredWalContents): void {
 }
 
 /** Reads the end marker. Its two sectors are written alternately, so at least one is intact. */
-export async function readWalEndMarker(place: WalContext, names: string[]): Promise<{ epoch: number; index: number }> {
+export async function readWalEndMarker(
+  context: WalContext,
+  names: string[],
+): Promise<{ epoch: number; index: number }> {
   const none = { epoch: 0, index: 0 };
   if (!names.includes(walEndMarkerFile)) return none;
   const { bytes } = await readToleratingBadSectors(
-    place.disk,
-    `${place.directory}/${walEndMarkerFile}`,
+    context.disk,
+    `${context.directory}/${walEndMarkerFile}`,
     2 * walSectorBytes,
   );
-  const seed = walEndMarkerCrcSeed(place);
+  const seed = walEndMarkerCrcSeed(context);
   const slots = [0, walSectorBytes].map(
     (at) => decodeWalEndMarker(bytes.subarray(at, at + walSectorBytes), seed) ?? none,
   );
@@ -339,14 +347,14 @@ export async function readWalEndMarker(place: WalContext, names: string[]): Prom
  * the log, and a tool shows what is left of it.
  */
 export function walCorruptError(
-  place: Pick<WalContext, 'directory'>,
+  context: Pick<WalContext, 'directory'>,
   at: { segment: string; offset: number; index: number; why: string },
 ): KontikiError {
-  const where = `${place.directory}/${at.segment} is damaged at offset ${at.offset}, index ${at.index}`;
+  const where = `${context.directory}/${at.segment} is damaged at offset ${at.offset}, index ${at.index}`;
   return new KontikiError('WAL_CORRUPT', `${where}: ${at.why}`, 'never');
 }
 
-function unknownRecord(place: WalContext, segment: string, record: RawWalRecord): KontikiError {
-  const message = `${place.directory}/${segment} holds a record of type ${record.typeCode} at epoch ${record.epoch}, unknown here`;
+function unknownRecord(context: WalContext, segment: string, record: RawWalRecord): KontikiError {
+  const message = `${context.directory}/${segment} holds a record of type ${record.typeCode} at epoch ${record.epoch}, unknown here`;
   return new KontikiError('WAL_VERSION', `${message}; run the newer release`, 'never');
 }

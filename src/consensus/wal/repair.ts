@@ -81,12 +81,12 @@ export async function readWalRepairMarker({
  * shows no damage, so without the marker the next start would treat the log as intact and vote with it.
  */
 export async function recordLostWalEntries(
-  place: WalContext,
+  context: WalContext,
   { index, term }: { index: number; term: number },
 ): Promise<void> {
-  const earlier = await readWalRepairMarker(place);
+  const earlier = await readWalRepairMarker(context);
   try {
-    await note(place, {
+    await note(context, {
       stage: 'refilling',
       repairTo: Math.max(index, earlier?.repairTo ?? 0),
       // Clamp the term, because JSON cannot represent Infinity.
@@ -96,7 +96,7 @@ export async function recordLostWalEntries(
     });
   } catch (error) {
     if (!isKontikiError(error, 'DISK_FULL')) throw error;
-    place.log.warn(
+    context.log.warn(
       'failed to record the loss of Raft entries, since the disk is full; after a restart this node may vote without them',
       { error: errorMessageOf(error) },
     );
@@ -128,14 +128,14 @@ export async function removeWal({ disk, directory }: Pick<WalContext, 'disk' | '
  * entries, or if the node's vote is uncertain; the directory is then unchanged.
  */
 export async function repairWal(
-  place: WalContext,
+  context: WalContext,
   options: { why: string; distrustSnapshots: boolean; makeLog: (directory: string) => Promise<Wal> },
 ): Promise<void> {
-  const { disk, directory } = place;
-  const salvage = await salvageWal(place, await disk.list(directory), options);
+  const { disk, directory } = context;
+  const salvage = await salvageWal(context, await disk.list(directory), options);
   // If not even the configuration is readable, assume that there may be other voters. The damaged files are kept in any
   // case.
-  const others = salvage.configuration?.voters.filter((id) => id !== place.nodeId);
+  const others = salvage.configuration?.voters.filter((id) => id !== context.nodeId);
   if (others?.length === 0)
     throw new UnrepairableWalError(
       'only-voter',
@@ -146,21 +146,21 @@ export async function repairWal(
       'vote-uncertain',
       `${options.why}. The newest term and vote may stand there, so this node cannot know how it voted`,
     );
-  const earlier = await readWalRepairMarker(place);
-  await freeSpaceForRepair(place);
+  const earlier = await readWalRepairMarker(context);
+  await freeSpaceForRepair(context);
   await disk.makeDirectory(`${directory}/${FRESH}`);
   await disk.syncDirectory(directory);
-  await fill(place, salvage, await options.makeLog(`${directory}/${FRESH}`));
+  await fill(context, salvage, await options.makeLog(`${directory}/${FRESH}`));
   const repairTo = Math.max(salvage.repairTo, earlier?.repairTo ?? 0);
   await disk.syncDirectory(directory);
-  await note(place, {
+  await note(context, {
     stage: 'built',
     repairTo,
     repairTerm: Math.max(salvage.hardState.currentTerm, earlier?.repairTerm ?? 0),
     why: options.why,
     generation: (earlier?.generation ?? 0) + 1,
   });
-  await swapInRepairedWal(place);
+  await swapInRepairedWal(context);
 }
 
 /**
@@ -177,9 +177,9 @@ async function freeSpaceForRepair({ disk, directory }: WalContext): Promise<void
  * Swaps in the log that a repair has built, also after a crash partway through. Does nothing if no repair is at that
  * stage.
  */
-export async function swapInRepairedWal(place: WalContext): Promise<void> {
-  const { disk, directory } = place;
-  const built = await readWalRepairMarker(place);
+export async function swapInRepairedWal(context: WalContext): Promise<void> {
+  const { disk, directory } = context;
+  const built = await readWalRepairMarker(context);
   if (built?.stage !== 'built') return;
   const fresh = await disk.list(`${directory}/${FRESH}`);
   const isMoving = (name: string): boolean => isWalFileName(name) && !isWalMarkerName(name);
@@ -187,7 +187,7 @@ export async function swapInRepairedWal(place: WalContext): Promise<void> {
   // have the same names.
   const mark = `${directory}/${ASIDE}/complete-${built.generation}`;
   const moved = await disk.exists(mark);
-  if (moved) place.mark?.('wal: repair finished after a crash');
+  if (moved) context.mark?.('wal: repair finished after a crash');
   if (!moved) {
     await disk.makeDirectory(`${directory}/${ASIDE}`);
     for (const name of await disk.list(directory))
@@ -197,9 +197,9 @@ export async function swapInRepairedWal(place: WalContext): Promise<void> {
   }
   for (const name of fresh) await disk.rename(`${directory}/${FRESH}/${name}`, `${directory}/${name}`);
   await disk.syncDirectory(directory);
-  await note(place, { ...built, stage: 'refilling' });
-  place.mark?.('wal: damaged log salvaged');
-  place.log.error(
+  await note(context, { ...built, stage: 'refilling' });
+  context.mark?.('wal: damaged log salvaged');
+  context.log.error(
     'the Raft log was damaged; this node cannot become leader until the leader has resent the lost entries',
     {
       repairTo: built.repairTo,

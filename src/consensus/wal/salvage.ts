@@ -81,12 +81,12 @@ interface Seen {
  * snapshot is better than none.
  */
 export async function salvageWal(
-  place: WalContext,
+  context: WalContext,
   names: readonly string[],
   options: { distrustSnapshots: boolean; lastCopy?: boolean },
 ): Promise<SalvagedWal> {
   const ids = contiguousIds(names);
-  const slot = await readWalEndMarker(place, [...names]);
+  const slot = await readWalEndMarker(context, [...names]);
   const seen: Seen = {
     names,
     notedEpoch: slot.epoch,
@@ -101,15 +101,15 @@ export async function salvageWal(
   };
   let sound = true;
   for (const id of ids) {
-    const ends = ids.includes(id + 1) ? await endOf(place, id) : undefined;
-    sound = (await readSegment(place, seen, { id, ends, replay: sound })) && sound;
+    const ends = ids.includes(id + 1) ? await endOf(context, id) : undefined;
+    sound = (await readSegment(context, seen, { id, ends, replay: sound })) && sound;
   }
   const newest = seen.vote.hardState;
   // Damage after the newest hard state may also be in a batch that the end marker does not cover.
   const isVoteUncertain = !seen.vote.isCertain(slot.epoch) || (!sound && (newest?.epoch ?? 0) <= seen.soundEpoch);
   const hardState = newest?.value ?? seen.log.hardState;
-  const whole = options.distrustSnapshots ? undefined : await wholeSnapshot(place, names, seen);
-  const snapshot = whole ?? (options.lastCopy ? await anySnapshot(place, names, seen) : undefined);
+  const whole = options.distrustSnapshots ? undefined : await wholeSnapshot(context, names, seen);
+  const snapshot = whole ?? (options.lastCopy ? await anySnapshot(context, names, seen) : undefined);
   const first = (snapshot?.meta.index ?? 0) + 1;
   const replayed = seen.log.entries;
   const entries = replayed[0] === undefined || replayed[0].index > first ? [] : replayed;
@@ -151,19 +151,19 @@ interface End {
   chain: number;
 }
 
-async function endOf(place: WalContext, id: number): Promise<End | undefined> {
+async function endOf(context: WalContext, id: number): Promise<End | undefined> {
   const { bytes } = await readToleratingBadSectors(
-    place.disk,
-    `${place.directory}/${walSegmentFileName(id + 1)}`,
+    context.disk,
+    `${context.directory}/${walSegmentFileName(id + 1)}`,
     walSectorBytes,
   );
   const header = decodeSegmentHeader(bytes);
-  if (!isOwn(place, id + 1, header) || header?.previousId !== id) return undefined;
+  if (!isOwn(context, id + 1, header) || header?.previousId !== id) return undefined;
   return { offset: header.previousEnd, chain: header.previousChain };
 }
 
-function isOwn(place: WalContext, id: number, header: WalSegmentHeader | undefined): boolean {
-  return header?.clusterId === place.clusterId && header.nodeId === place.nodeId && header.segmentId === id;
+function isOwn(context: WalContext, id: number, header: WalSegmentHeader | undefined): boolean {
+  return header?.clusterId === context.clusterId && header.nodeId === context.nodeId && header.segmentId === id;
 }
 
 /**
@@ -171,15 +171,18 @@ function isOwn(place: WalContext, id: number, header: WalSegmentHeader | undefin
  * segment was intact to its end.
  */
 async function readSegment(
-  place: WalContext,
+  context: WalContext,
   seen: Seen,
   { id, ends, replay }: { id: number; ends: End | undefined; replay: boolean },
 ): Promise<boolean> {
-  const { bytes, holes } = await readToleratingBadSectors(place.disk, `${place.directory}/${walSegmentFileName(id)}`);
+  const { bytes, holes } = await readToleratingBadSectors(
+    context.disk,
+    `${context.directory}/${walSegmentFileName(id)}`,
+  );
   const header = decodeSegmentHeader(bytes);
-  const own = isOwn(place, id, header);
+  const own = isOwn(context, id, header);
   // The seed can be computed without the header, so the records after a damaged header are still readable.
-  const seed = walSegmentCrcSeed({ segmentId: id, clusterId: place.clusterId, nodeId: place.nodeId });
+  const seed = walSegmentCrcSeed({ segmentId: id, clusterId: context.clusterId, nodeId: context.nodeId });
   let position = walSectorBytes;
   // Check the link to the previous segment, whose last batch may be damaged without any later record in that segment
   // showing it.
@@ -273,14 +276,14 @@ function note(seen: Seen, record: WalRecord, found: RawWalRecord): void {
 
 /** The newest snapshot whose file exists and is intact. */
 async function wholeSnapshot(
-  place: WalContext,
+  context: WalContext,
   names: readonly string[],
   seen: Seen,
 ): Promise<WalSnapshotRecord | undefined> {
   for (const snapshot of seen.snapshots.toReversed()) {
     if (!names.includes(snapshot.file)) continue;
     try {
-      await verifySnapshotFile(place.disk, `${place.directory}/${snapshot.file}`, snapshot);
+      await verifySnapshotFile(context.disk, `${context.directory}/${snapshot.file}`, snapshot);
       return snapshot;
     } catch (error) {
       if (!isKontikiError(error, 'WAL_CORRUPT')) throw error;
@@ -291,7 +294,7 @@ async function wholeSnapshot(
 
 /** Returns any snapshot, even if it is damaged or its log record was lost in the damage. */
 async function anySnapshot(
-  place: WalContext,
+  context: WalContext,
   names: readonly string[],
   seen: Seen,
 ): Promise<WalSnapshotRecord | undefined> {
@@ -300,6 +303,6 @@ async function anySnapshot(
   const id = file === undefined ? undefined : parseRaftSnapshotFileName(file);
   if (recorded !== undefined || file === undefined || id === undefined) return recorded;
   const configuration = seen.configuration?.value ?? { voters: [], votersOutgoing: [], learners: [], addresses: {} };
-  const facts = await measureSnapshotFile(place.disk, `${place.directory}/${file}`);
+  const facts = await measureSnapshotFile(context.disk, `${context.directory}/${file}`);
   return { meta: { ...id, configuration, configurationIndex: 0 }, keepsLog: true, file, ...facts };
 }

@@ -56,7 +56,7 @@ export interface NextWalSegment {
 }
 
 export class WalSegmentFiles {
-  readonly #place: WritableWalContext;
+  readonly #context: WritableWalContext;
   readonly #segmentBytes: number;
   readonly #sparesMax: number;
   #list: RecoveredWalSegment[];
@@ -72,15 +72,15 @@ export class WalSegmentFiles {
   #seed: { id: number; value: number } | undefined;
 
   constructor(
-    place: WritableWalContext,
-    options: { segmentBytes: number; isSmallDisk: boolean; found: RecoveredWalContents; names: string[] },
+    context: WritableWalContext,
+    options: { segmentBytes: number; isSmallDisk: boolean; contents: RecoveredWalContents; names: string[] },
   ) {
     this.#sparesMax = options.isSmallDisk ? sparesMaxSmall : sparesMax;
-    this.#place = place;
+    this.#context = context;
     this.#segmentBytes = options.segmentBytes;
-    this.#list = options.found.segments;
-    this.#newest = options.found.newest;
-    this.#toErase = options.found.toErase;
+    this.#list = options.contents.segments;
+    this.#newest = options.contents.newest;
+    this.#toErase = options.contents.toErase;
     this.#spares = [];
     this.#hasReserve = options.names.includes(walSpaceReserveFile);
   }
@@ -94,7 +94,7 @@ export class WalSegmentFiles {
   /** The checksum seed of the active segment. */
   get seed(): number {
     const { id } = this.active;
-    if (this.#seed?.id !== id) this.#seed = { id, value: walSegmentCrcSeed({ segmentId: id, ...this.#place }) };
+    if (this.#seed?.id !== id) this.#seed = { id, value: walSegmentCrcSeed({ segmentId: id, ...this.#context }) };
     return this.#seed.value;
   }
 
@@ -132,21 +132,21 @@ export class WalSegmentFiles {
     const unused = names.filter((name) => isSpareSegmentFileName(name) && name.endsWith(unusedSpareSegmentSuffix));
     for (const name of names) {
       const isLeft = (isSpareSegmentFileName(name) && !unused.includes(name)) || name.endsWith(walTemporaryFileSuffix);
-      if (isLeft) await this.#place.disk.remove(this.#path(name));
+      if (isLeft) await this.#context.disk.remove(this.#path(name));
     }
     for (const name of unused) await this.#takeOver(name);
     // Only one snapshot is received at a time. Several partial files are leftovers of crashes, and it is unknown which
     // is the newest.
     const partial = names.filter((name) => isPartialSnapshotName(name));
-    if (partial.length > 1) for (const name of partial) await this.#place.disk.remove(this.#path(name));
+    if (partial.length > 1) for (const name of partial) await this.#context.disk.remove(this.#path(name));
     const known = new Set(this.#list.map(({ id }) => walSegmentFileName(id)));
     for (const name of names) {
-      if (name.startsWith('segment-') && !known.has(name)) await this.#place.disk.remove(this.#path(name));
+      if (name.startsWith('segment-') && !known.has(name)) await this.#context.disk.remove(this.#path(name));
     }
-    this.#slot = await this.#place.disk.open(this.#path(walEndMarkerFile), { create: true });
+    this.#slot = await this.#context.disk.open(this.#path(walEndMarkerFile), { create: true });
     await this.#roomForNotes(this.#slot);
     if (this.#list.length > 0) {
-      this.#file = await this.#place.disk.open(this.#path(walSegmentFileName(this.active.id)));
+      this.#file = await this.#context.disk.open(this.#path(walSegmentFileName(this.active.id)));
       // Rewrite and sync the newest batch before relying on it. After kill -9, recovery may have read that batch from
       // the page cache although it never reached the disk. The node would then acknowledge those entries, and a later
       // power failure would lose them. A sync alone is not enough: if the previous process's sync failed, the kernel
@@ -156,7 +156,7 @@ export class WalSegmentFiles {
       for (const { from, to } of this.#toErase) await this.#file.write(from, [zeros.subarray(0, to - from)]);
       await this.#file.sync();
     }
-    await this.#place.disk.syncDirectory(this.#place.directory);
+    await this.#context.disk.syncDirectory(this.#context.directory);
   }
 
   /**
@@ -172,7 +172,7 @@ export class WalSegmentFiles {
     { hasSnapshot, ...next }: NextWalSegment,
     encode: (header: WalSegmentHeader) => Uint8Array[],
   ): Promise<void> {
-    const { disk, clusterId, nodeId } = this.#place;
+    const { disk, clusterId, nodeId } = this.#context;
     const segmentId = (this.#list.at(-1)?.id ?? 0) + 1;
     const previousId = segmentId - 1;
     const header: WalSegmentHeader = { version: walFormatVersion, segmentId, clusterId, nodeId, previousId, ...next };
@@ -224,7 +224,7 @@ export class WalSegmentFiles {
    * start may find the new segment, and would then ignore anything written to the previous segment in the meantime.
    */
   async #syncNewest(): Promise<void> {
-    const { disk, directory, safeguards } = this.#place;
+    const { disk, directory, safeguards } = this.#context;
     try {
       await safeguards.syncNames(disk, directory);
     } catch (error) {
@@ -253,8 +253,8 @@ export class WalSegmentFiles {
    */
   async note(synced: { epoch: number; index: number }): Promise<void> {
     const at = (this.#slotWrites++ % 2) * walSectorBytes;
-    await this.#slot?.write(at, [encodeWalEndMarker(synced, walEndMarkerCrcSeed(this.#place))]);
-    await this.#place.safeguards.syncNote(this.#slot);
+    await this.#slot?.write(at, [encodeWalEndMarker(synced, walEndMarkerCrcSeed(this.#context))]);
+    await this.#context.safeguards.syncNote(this.#slot);
   }
 
   /**
@@ -262,7 +262,7 @@ export class WalSegmentFiles {
    * deleted.
    */
   async release(index: number): Promise<void> {
-    const { disk, directory } = this.#place;
+    const { disk, directory } = this.#context;
     const fresh: string[] = [];
     while (this.#list.length > 1 && (this.#list[0]?.maxIndex ?? 0) <= index) {
       const segment = this.#list.shift();
@@ -272,7 +272,7 @@ export class WalSegmentFiles {
       if (isReused && this.#spares.length + fresh.length < this.#sparesMax) {
         const spare = this.#spareFile();
         await disk.rename(path, this.#path(spare));
-        this.#place.mark?.('wal: segment used again');
+        this.#context.mark?.('wal: segment used again');
         fresh.push(spare);
       } else {
         await disk.remove(path);
@@ -292,7 +292,7 @@ export class WalSegmentFiles {
   async renew(): Promise<boolean> {
     const older = this.#spares;
     this.#spares = [];
-    for (const name of older) await this.#place.disk.remove(this.#path(name));
+    for (const name of older) await this.#context.disk.remove(this.#path(name));
     await this.prepareSpare();
     // Give up if no spare could be prepared, because the next write could then fail for lack of space.
     if (this.#spares.length === 0 || this.#list.length === 0) return false;
@@ -332,7 +332,7 @@ export class WalSegmentFiles {
     const names = [...this.#spares, ...(this.#hasReserve ? [walSpaceReserveFile] : [])];
     this.#spares = [];
     this.#hasReserve = false;
-    for (const name of names) await this.#place.disk.remove(this.#path(name));
+    for (const name of names) await this.#context.disk.remove(this.#path(name));
     return names.length > 0;
   }
 
@@ -349,7 +349,7 @@ export class WalSegmentFiles {
     const spares = this.#spares;
     // Forget the spares first, because a snapshot that is still being saved may try to free space.
     this.#spares = [];
-    const { disk } = this.#place;
+    const { disk } = this.#context;
     if (isOrderly)
       for (const name of spares) await disk.rename(this.#path(name), this.#path(name + unusedSpareSegmentSuffix));
     await this.#slot?.close();
@@ -361,7 +361,7 @@ export class WalSegmentFiles {
    * the next segment may have been written to it, and could later be mistaken for part of that segment.
    */
   async #takeOver(name: string): Promise<void> {
-    const { disk } = this.#place;
+    const { disk } = this.#context;
     const file = await disk.open(this.#path(name));
     const bytes = await file.size();
     await file.close();
@@ -372,12 +372,12 @@ export class WalSegmentFiles {
     // Rename the spare before using it, so that the next start does not treat it as unused.
     const spare = this.#spareFile();
     await disk.rename(this.#path(name), this.#path(spare));
-    this.#place.mark?.('wal: spare of the last life used again');
+    this.#context.mark?.('wal: spare of the last life used again');
     this.#spares.push(spare);
   }
 
   #path(name: string): string {
-    return `${this.#place.directory}/${name}`;
+    return `${this.#context.directory}/${name}`;
   }
 
   #spareFile(): string {
@@ -394,7 +394,7 @@ export class WalSegmentFiles {
     bytes: number,
     { filling = zeros, isForLater = false }: { filling?: Uint8Array; isForLater?: boolean } = {},
   ): Promise<string> {
-    const { disk, directory } = this.#place;
+    const { disk, directory } = this.#context;
     if (this.keptBytes > 0 && (await disk.freeBytes()) - bytes < this.keptBytes) {
       const message = `what is free is needed for the snapshot that will shorten the log; the log goes on after it`;
       throw new KontikiError('DISK_FULL', message, 'later');
@@ -428,7 +428,7 @@ export class WalSegmentFiles {
     } catch (error) {
       if (isKontikiError(error, 'WAL_CLOSED')) return;
       if (!isKontikiError(error, 'DISK_FULL')) throw error;
-      this.#place.log.warn(`no disk space for ${what}`, { error: errorMessageOf(error) });
+      this.#context.log.warn(`no disk space for ${what}`, { error: errorMessageOf(error) });
     }
   }
 }

@@ -15,17 +15,17 @@ import {
 } from './snapshot-file.ts';
 
 export class WalSnapshotFiles {
-  readonly #place: WalContext;
+  readonly #context: WalContext;
   readonly #finding: RunWithDiskSpace;
 
-  constructor(place: WalContext, finding: RunWithDiskSpace) {
-    this.#place = place;
+  constructor(context: WalContext, finding: RunWithDiskSpace) {
+    this.#context = context;
     this.#finding = finding;
   }
 
   async partial({ sha256, bytes }: SnapshotOffer): Promise<PartialSnapshot> {
     const read = (bytesMax: number): AsyncGenerator<Uint8Array> =>
-      readPartialSnapshotFile(this.#place.disk, this.#path(partialSnapshotName(sha256)), bytesMax);
+      readPartialSnapshotFile(this.#context.disk, this.#path(partialSnapshotName(sha256)), bytesMax);
     let held = 0;
     for await (const block of read(bytes)) held += block.length;
     return { bytes: held, read: () => read(held) };
@@ -33,12 +33,12 @@ export class WalSnapshotFiles {
 
   open(record: WalSnapshotRecord): WalSnapshotReader {
     const { meta, bytes, sha256 } = record;
-    const read = (): AsyncIterable<Uint8Array> => readSnapshotFile(this.#place.disk, this.#path(record.file), record);
+    const read = (): AsyncIterable<Uint8Array> => readSnapshotFile(this.#context.disk, this.#path(record.file), record);
     return { meta, bytes, sha256, read };
   }
 
   async write(file: string, chunks: SnapshotChunks, offer: SnapshotOffer | undefined): Promise<SnapshotFileChecksums> {
-    const { disk, directory } = this.#place;
+    const { disk, directory } = this.#context;
     const name = offer === undefined ? file + walTemporaryFileSuffix : partialSnapshotName(offer.sha256);
     const temporary = this.#path(name);
     // Remove partial files of other snapshots, which no leader will offer again once this snapshot exists.
@@ -67,11 +67,11 @@ export class WalSnapshotFiles {
   }
 
   async remove(file: string): Promise<void> {
-    await this.#place.disk.remove(this.#path(file));
+    await this.#context.disk.remove(this.#path(file));
   }
 
   #path(name: string): string {
-    return `${this.#place.directory}/${name}`;
+    return `${this.#context.directory}/${name}`;
   }
 }
 

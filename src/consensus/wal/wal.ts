@@ -78,7 +78,7 @@ export interface RecoveredRaftState {
  */
 export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovered: RecoveredRaftState }> {
   const { disk, directory, clusterId, nodeId, repair } = options;
-  const place: WritableWalContext = {
+  const context: WritableWalContext = {
     disk,
     directory,
     clusterId,
@@ -87,19 +87,19 @@ export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovere
     safeguards: walSafeguardsWithBugs(options.mutations),
     mark: options.mark,
   };
-  await swapInRepairedWal(place);
-  const note = await readWalRepairMarker(place);
-  if (repair?.distrustSnapshots && !(await mendNewest(place)))
-    await repaired(place, options, 'the newest snapshot is damaged');
+  await swapInRepairedWal(context);
+  const note = await readWalRepairMarker(context);
+  if (repair?.distrustSnapshots && !(await mendNewest(context)))
+    await repaired(context, options, 'the newest snapshot is damaged');
   let opened: { wal: Wal; recovered: RecoveredRaftState };
   try {
-    opened = await openSound(place, options);
+    opened = await openSound(context, options);
   } catch (error) {
     if (repair === undefined || !isKontikiError(error, 'WAL_CORRUPT')) throw error;
-    await repaired(place, options, error.message);
-    opened = await openSound(place, options);
+    await repaired(context, options, error.message);
+    opened = await openSound(context, options);
   }
-  const repairing = (await readWalRepairMarker(place)) ?? note;
+  const repairing = (await readWalRepairMarker(context)) ?? note;
   if (repairing === undefined) return opened;
   const { repairTo, repairTerm } = repairing;
   return {
@@ -113,53 +113,53 @@ export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovere
  * resend the data, because until then this node's vote would be restricted, and with another member down there would be
  * no quorum.
  */
-async function mendNewest(place: WalContext): Promise<boolean> {
-  const { snapshot } = await recoverWal(place, await place.disk.list(place.directory));
+async function mendNewest(context: WalContext): Promise<boolean> {
+  const { snapshot } = await recoverWal(context, await context.disk.list(context.directory));
   if (snapshot === undefined) return false;
-  const path = `${place.directory}/${snapshot.file}`;
-  if (!(await place.disk.exists(path)) || !(await repairSnapshotFile(place.disk, path, snapshot))) return false;
-  place.log.warn('repaired a corrupt byte in a Raft snapshot; its SHA-256 matches again', { path });
+  const path = `${context.directory}/${snapshot.file}`;
+  if (!(await context.disk.exists(path)) || !(await repairSnapshotFile(context.disk, path, snapshot))) return false;
+  context.log.warn('repaired a corrupt byte in a Raft snapshot; its SHA-256 matches again', { path });
   return true;
 }
 
-async function repaired(place: WritableWalContext, options: WalOptions, why: string): Promise<void> {
+async function repaired(context: WritableWalContext, options: WalOptions, why: string): Promise<void> {
   const { repair: _no, ...plain } = options;
-  await repairWal(place, {
+  await repairWal(context, {
     why,
     distrustSnapshots: options.repair?.distrustSnapshots === true,
-    makeLog: async (directory) => (await openSound({ ...place, directory }, { ...plain, directory })).wal,
+    makeLog: async (directory) => (await openSound({ ...context, directory }, { ...plain, directory })).wal,
   });
 }
 
 async function openSound(
-  place: WritableWalContext,
+  context: WritableWalContext,
   options: WalOptions,
 ): Promise<{ wal: Wal; recovered: RecoveredRaftState }> {
-  const { disk, directory } = place;
+  const { disk, directory } = context;
   await disk.makeDirectory(directory);
   await disk.syncDirectory(directory.includes('/') ? directory.slice(0, directory.lastIndexOf('/')) : '');
   const names = await disk.list(directory);
-  const found = await recoverWal(place, names);
-  const replaced = await checkSnapshots(place, found, names);
-  const held = found.segments.reduce((sum, { bytes }) => sum + bytes, found.snapshot?.bytes ?? 0);
+  const contents = await recoverWal(context, names);
+  const replaced = await checkSnapshots(context, contents, names);
+  const held = contents.segments.reduce((sum, { bytes }) => sum + bytes, contents.snapshot?.bytes ?? 0);
   const space = options.segmentBytes === undefined ? held + (await disk.freeBytes()) : Infinity;
   const isSmallDisk = space < walSegmentBytesDefault * segmentsOfSpace;
   const segmentBytes = Math.max(4096, options.segmentBytes ?? segmentBytesFor(space));
-  const segments = new WalSegmentFiles(place, { segmentBytes, isSmallDisk, found, names });
+  const segments = new WalSegmentFiles(context, { segmentBytes, isSmallDisk, contents, names });
   await segments.start(names);
   const writer = new WalWriter({
-    place,
+    context,
     segments,
-    found,
+    contents,
     clock: options.clock,
     scarceBytes: isSmallDisk ? space : undefined,
   });
-  if (found.segments.length === 0) await writer.append({ hardState: found.hardState });
+  if (contents.segments.length === 0) await writer.append({ hardState: contents.hardState });
   writer.maintain();
   writer.noteStart();
-  const { hardState, entries, snapshot } = found;
+  const { hardState, entries, snapshot } = contents;
   // Save the torn-write marker file before anything overwrites the torn batch.
-  const doubt = await place.safeguards.noteDoubt(place, found);
+  const doubt = await context.safeguards.noteDoubt(context, contents);
   if (replaced.length > 0) {
     await writer.removeSnapshots(replaced);
     writer.maintain();
@@ -184,10 +184,10 @@ function segmentBytesFor(space: number): number {
  * Checks that the snapshot file named in the log exists. Other snapshot files are left from an unfinished save: newer
  * files are removed here, and older files are returned for the writer to remove.
  */
-async function checkSnapshots(place: WalContext, found: RecoveredWalContents, names: string[]): Promise<string[]> {
-  const wanted = found.snapshot;
+async function checkSnapshots(context: WalContext, contents: RecoveredWalContents, names: string[]): Promise<string[]> {
+  const wanted = contents.snapshot;
   if (wanted !== undefined && !names.includes(wanted.file)) {
-    throw walCorruptError(place, {
+    throw walCorruptError(context, {
       segment: wanted.file,
       offset: 0,
       index: wanted.meta.index,
@@ -197,9 +197,9 @@ async function checkSnapshots(place: WalContext, found: RecoveredWalContents, na
   const replaced: string[] = [];
   for (const name of names) {
     if (!isSnapshotFileName(name) || name === wanted?.file) continue;
-    place.mark?.('wal: snapshot file left by a save that did not finish');
+    context.mark?.('wal: snapshot file left by a save that did not finish');
     if ((parseRaftSnapshotFileName(name)?.index ?? Infinity) < (wanted?.meta.index ?? 0)) replaced.push(name);
-    else await place.disk.remove(`${place.directory}/${name}`);
+    else await context.disk.remove(`${context.directory}/${name}`);
   }
   return replaced;
 }

@@ -35,16 +35,16 @@ interface Request extends WalBatchPart {
 type State = { is: 'open' } | { is: 'closed' } | { is: 'failed'; cause: unknown };
 
 export interface WalWriterOptions {
-  place: WritableWalContext;
+  context: WritableWalContext;
   segments: WalSegmentFiles;
-  found: RecoveredWalContents;
+  contents: RecoveredWalContents;
   clock: Clock | undefined;
   scarceBytes: number | undefined;
 }
 
 export class WalWriter implements Wal {
   readonly scarceBytes: number | undefined;
-  readonly #place: WritableWalContext;
+  readonly #context: WritableWalContext;
   readonly #segments: WalSegmentFiles;
   readonly #clock: Clock | undefined;
   #state: State = { is: 'open' };
@@ -63,17 +63,17 @@ export class WalWriter implements Wal {
   /** The state that the log will have once the queue has been written. */
   #plan: ProjectedWalState;
 
-  constructor({ place, segments, found, clock, scarceBytes }: WalWriterOptions) {
+  constructor({ context, segments, contents, clock, scarceBytes }: WalWriterOptions) {
     this.scarceBytes = scarceBytes;
-    this.#place = place;
+    this.#context = context;
     this.#segments = segments;
     this.#clock = clock;
-    this.#durable = new DurableWalState({ place, segments, found, clock, onRoll: () => this.maintain() });
+    this.#durable = new DurableWalState({ context, segments, contents, clock, onRoll: () => this.maintain() });
     this.#plan = this.#durable.plan();
-    this.#files = new WalSnapshotFiles(place, (work) => this.#withReserve(work));
+    this.#files = new WalSnapshotFiles(context, (work) => this.#withReserve(work));
     this.#notes = new WalEndMarkerWriter({
       clock,
-      log: place.log,
+      log: context.log,
       host: {
         end: () => this.#durable.end,
         isIdle: () => this.#state.is === 'open' && this.#running === undefined,
@@ -108,7 +108,7 @@ export class WalWriter implements Wal {
    * forget the loss.
    */
   beginRepair(lost: { index: number; term: number }): Promise<void> {
-    const noted = this.#noted.then(() => recordLostWalEntries(this.#place, lost));
+    const noted = this.#noted.then(() => recordLostWalEntries(this.#context, lost));
     this.#noted = noted.catch((error: unknown) => this.#fail(error));
     return noted;
   }
@@ -116,12 +116,12 @@ export class WalWriter implements Wal {
   async endRepair(): Promise<void> {
     await this.#inBackground(async () => {
       await this.#noted;
-      await clearWalRepairMarker(this.#place);
+      await clearWalRepairMarker(this.#context);
     });
   }
 
   async endDoubt(): Promise<void> {
-    await this.#inBackground(() => removeTornWriteMarker(this.#place));
+    await this.#inBackground(() => removeTornWriteMarker(this.#context));
   }
 
   async append({ hardState, entries = [] }: { hardState?: HardState; entries?: RaftEntry[] }): Promise<void> {
@@ -143,7 +143,7 @@ export class WalWriter implements Wal {
   async saveSnapshot(meta: SnapshotMeta, chunks: SnapshotChunks, offer?: SnapshotOffer): Promise<void> {
     this.#checkOpen();
     if (meta.index <= (this.#durable.snapshot?.meta.index ?? 0)) {
-      this.#place.log.info('ignored a Raft snapshot that is not newer than the local one', { index: meta.index });
+      this.#context.log.info('ignored a Raft snapshot that is not newer than the local one', { index: meta.index });
       for await (const chunk of chunks) void chunk; // Consume the stream anyway, so that any other reader of it gets all chunks.
       if (!this.#savingSnapshot) this.#segments.keptBytes = 0;
       return;
@@ -156,7 +156,7 @@ export class WalWriter implements Wal {
       const isKept = this.#segments.keptBytes > 0;
       const facts = await this.#files.write(file, isKept ? this.#taken(chunks) : chunks, offer);
       const record = (): Promise<void> => this.#recordSnapshot({ meta, file, ...facts });
-      await this.#place.safeguards.replaceSnapshot(record, async () => {
+      await this.#context.safeguards.replaceSnapshot(record, async () => {
         await this.removeSnapshots(previous === undefined ? [] : [previous]);
         this.#checkOpen();
         await this.#inBackground(() => this.#segments.release(meta.index));
@@ -198,7 +198,7 @@ export class WalWriter implements Wal {
   }
 
   async spaceBytes(): Promise<number> {
-    return (await this.#place.disk.freeBytes()) + this.#segments.bytes + (this.#durable.snapshot?.bytes ?? 0);
+    return (await this.#context.disk.freeBytes()) + this.#segments.bytes + (this.#durable.snapshot?.bytes ?? 0);
   }
 
   keepForSnapshot(bytes: number): void {
@@ -285,7 +285,7 @@ export class WalWriter implements Wal {
       this.#queuedBytes = 0;
       this.#plan = this.#durable.plan();
       if (!isKontikiError(error, 'DISK_FULL')) this.#fail(error);
-      else this.#place.mark?.('wal: append refused by a full disk');
+      else this.#context.mark?.('wal: append refused by a full disk');
       const reason = this.#state.is === 'failed' ? failedError(this.#state.cause) : error;
       for (const request of [...requests, ...rest]) request.reject(reason);
       return;
@@ -310,7 +310,7 @@ export class WalWriter implements Wal {
       this.#checkOpen();
       const held = this.#plan.lastIndex;
       const keepsLog = this.#plan.snapshot(input.meta);
-      if (!keepsLog && held > 0) this.#place.mark?.('wal: log emptied by a snapshot from a leader');
+      if (!keepsLog && held > 0) this.#context.mark?.('wal: log emptied by a snapshot from a leader');
       await this.#enqueue({ hardState: undefined, entries: [], snapshot: { ...input, keepsLog }, bytes: 0 });
     });
   }
@@ -321,8 +321,8 @@ export class WalWriter implements Wal {
     } catch (error) {
       if (!isKontikiError(error, 'DISK_FULL')) throw error;
       const freed = await this.#segments.freeReserve();
-      if (freed) this.#place.mark?.('wal: reserve given up for a snapshot');
-      if (freed) this.#place.log.warn('the disk is full; using the reserved space to save a Raft snapshot');
+      if (freed) this.#context.mark?.('wal: reserve given up for a snapshot');
+      if (freed) this.#context.log.warn('the disk is full; using the reserved space to save a Raft snapshot');
       // Retry even if there was no reserve to free: the disk-full error may have come from another part of the same
       // batch, which has been rejected by now.
       return await work();
@@ -349,11 +349,11 @@ export class WalWriter implements Wal {
   #fail(cause: unknown): void {
     if (this.#state.is === 'failed') return;
     this.#state = { is: 'failed', cause };
-    this.#place.mark?.('wal: log ended by a failed write or sync');
+    this.#context.mark?.('wal: log ended by a failed write or sync');
     // DISK_LOCKED is not reported as an error. It means that another process now holds the disk and writes the log, as
     // happens when the leader that held the disk is replaced.
     const isTaken = isKontikiError(cause, 'DISK_LOCKED');
-    this.#place.log[isTaken ? 'info' : 'error']('the Raft log is no longer writable', {
+    this.#context.log[isTaken ? 'info' : 'error']('the Raft log is no longer writable', {
       error: errorMessageOf(cause),
     });
   }

@@ -60,12 +60,12 @@ export function admitPeer(
   other: PeerHello,
   {
     own,
-    refusal,
+    checkAdmission,
     isDialed,
     acceptsCluster,
   }: {
     own: PeerHello;
-    refusal?: PeerAdmissionCheck | undefined;
+    checkAdmission?: PeerAdmissionCheck | undefined;
     isDialed: boolean;
     acceptsCluster?: ((relative: RelatedClusterProcess) => boolean) | undefined;
   },
@@ -92,7 +92,7 @@ export function admitPeer(
     );
   // The same CA also signs the certificates of clients, which are not members.
   if (isClientLink(link)) throw new KontikiError('WIRE_NAME', `'${other.node}' at ${address} is a client`, 'never');
-  const refused = refusal?.(other.node, connectingProcessOf(other));
+  const refused = checkAdmission?.(other.node, connectingProcessOf(other));
   if (refused !== undefined) throw new KontikiError('WIRE_REFUSED', refused, 'never');
   if (other.node === own.node)
     throw new KontikiError('WIRE_NAME', `${address} carries this node's own name '${own.node}'`, 'never');

@@ -43,7 +43,7 @@ export interface PeerLinkSetOptions {
    * Returns why a process with a valid certificate must be rejected, such as that its member was removed or it runs on
    * an old copy of a disk.
    */
-  refusal?: PeerAdmissionCheck;
+  checkAdmission?: PeerAdmissionCheck;
   /**
    * Whether to admit a process with a different cluster id, as happens after a restore when an agent of the old cluster
    * and a server of the restored cluster connect. If absent, none is admitted.
@@ -146,8 +146,8 @@ export class PeerLinkSet {
       established,
     }: { link: TransportLink; isDialed: boolean; other: PeerHello; established: PeerLink },
   ): void {
-    const { clock, log, self, hello, refusal, acceptsCluster, onAdmitted, areGroups } = this.#options;
-    admitPeer(link, other, { own: hello, refusal, isDialed, acceptsCluster });
+    const { clock, log, self, hello, checkAdmission, acceptsCluster, onAdmitted, areGroups } = this.#options;
+    admitPeer(link, other, { own: hello, checkAdmission, isDialed, acceptsCluster });
     if (this.#closed) throw new KontikiError('WIRE_CLOSED', `${self} is stopping`, 'later');
     // A link of a deleted table entry would answer pings, so the peer would keep it, but nothing here could send on it.
     if (this.peers.get(peer.name) !== peer)
@@ -220,7 +220,7 @@ export class PeerLinkSet {
   }
 
   #bulkOf(link: TransportLink, isDialed: boolean): BulkLink {
-    const { clock, log, hello, refusal, acceptsCluster, handlers, areGroups } = this.#options;
+    const { clock, log, hello, checkAdmission, acceptsCluster, handlers, areGroups } = this.#options;
     const from = link.peer.commonName;
     return createBulkLink({
       link,
@@ -228,7 +228,7 @@ export class PeerLinkSet {
       hello,
       log,
       admit: (other) => {
-        admitPeer(link, other, { own: hello, refusal, isDialed, acceptsCluster });
+        admitPeer(link, other, { own: hello, checkAdmission, isDialed, acceptsCluster });
         rejectDuplicatePeerProcess(this.peers.named(from), other, { log, areGroups });
       },
       handlerOf(method) {

@@ -41,7 +41,7 @@ export interface WireOptions extends PeerLinkSetOptions {
   isWithdrawn?: (fingerprint: string) => boolean;
   listen: { host: string; port: number };
   /** Handles links that arrive on the same port but do not belong to this peer network. */
-  guests?: SharedPortServers | undefined;
+  sharedPortServers?: SharedPortServers | undefined;
 }
 
 export interface Wire extends Peers {
@@ -53,7 +53,7 @@ export interface Wire extends Peers {
   /** Changes the cluster id that new links announce. Open links stay open. */
   belongTo(clusterId: string): void;
   /**
-   * Runs the `refusal` check again for connected peers, which may have been admitted before it could decide, and closes
+   * Runs `checkAdmission` again for connected peers, which may have been admitted before it could decide, and closes
    * rejected links.
    */
   judgeAgain(): void;
@@ -108,7 +108,7 @@ export async function createWire(given: WireOptions): Promise<Wire> {
     identity,
     frameBytesMax: WIRE_FRAME_BYTES_MAX,
     accept: (link, kind) => links.accept(link, kind),
-    guests: options.guests,
+    sharedPortServers: options.sharedPortServers,
   });
   return {
     self,
@@ -127,7 +127,7 @@ export async function createWire(given: WireOptions): Promise<Wire> {
       for (const { name, link } of [...peers.values()]) {
         if (link?.hello === undefined) continue;
         const caller = connectingProcessOf(link.hello);
-        const refusal = options.refusal?.(name, caller);
+        const refusal = options.checkAdmission?.(name, caller);
         if (refusal === undefined) options.onAdmitted?.(name, caller);
         else link.close(refusal);
       }

@@ -143,7 +143,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
     return (kind, namespace) => {
       if (!isUnlimited.has(kind))
         isUnlimited.set(kind, !kind.namespaced || createListPermissionCheck(registry, identity, kind)());
-      return isUnlimited.get(kind) === true ? undefined : registry.lifeOf(namespace);
+      return isUnlimited.get(kind) === true ? undefined : registry.incarnationOf(namespace);
     };
   }
 

@@ -72,7 +72,7 @@ async function servePackets({
     // The kernel keeps its default buffer size.
   }
   udp.on('message', (message, { address, port: from }) => {
-    handle(message, { address, way: 'udp' }, (reply) => {
+    handle(message, { address, transport: 'udp' }, (reply) => {
       try {
         // The response is sent without a callback, which would cost an extra event-loop turn for each packet.
         udp.send(Uint8Array.from(reply), from, address);
@@ -142,7 +142,7 @@ function serveStream(socket: Socket, { handle }: Serve): void {
   socket.on('error', () => socket.destroy());
   const read = messagesOf((message) => {
     pending += 1;
-    handle(message, { address, way: 'tcp' }, (reply) => {
+    handle(message, { address, transport: 'tcp' }, (reply) => {
       pending -= 1;
       if (socket.writableLength > TCP_UNREAD_BYTES_MAX) socket.destroy();
       else if (socket.writable) socket.write(framed(reply));
@@ -192,7 +192,7 @@ function sendQuery(options: Ask): Promise<Uint8Array> {
       if (options.accept(reply)) finished(undefined, reply);
     };
     const end =
-      options.way === 'udp' ? queryOverUdp(options, take, unreachable) : queryOverTcp(options, take, unreachable);
+      options.transport === 'udp' ? queryOverUdp(options, take, unreachable) : queryOverTcp(options, take, unreachable);
     const timer = setTimeout(
       () =>
         finished(

@@ -41,7 +41,7 @@ const PACKETS_AT = NAMES_AT + BURST * NAME_BYTES;
 
 /** A UDP client. Its address is formatted only on demand, because most responses do not depend on the client. */
 class Client implements DatagramClient {
-  readonly way = 'udp';
+  readonly transport = 'udp';
   readonly ip: number;
   readonly port: number;
 

@@ -249,7 +249,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
         `address replace ${ip}/${nftFamilyOfIp(ip).bits} dev ${clusterNetDevicePrefix(known().clusterId)}`,
       ]),
     reserveNodeDnsPort: () => hostPorts.reserveDnsPort(),
-    useCarrier: () => false,
+    useRemotePodDialer: () => false,
     async attachPod(pod) {
       try {
         await links.attach(pod, known());
@@ -294,7 +294,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       firewalls.pollSoon();
       return owns() || !(await lacksSelfTest(tools.nft, known())) ? results : PENDING;
     },
-    async cross(wanted) {
+    async testRoutes(wanted) {
       if (ended) throw new KontikiError('DATAPLANE_RELEASED', 'the data plane was removed', 'never');
       try {
         return await crossings(known(), wanted);

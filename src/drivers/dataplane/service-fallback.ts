@@ -44,7 +44,7 @@ export function createFallbackServiceProxy(
   owns: () => boolean,
 ): FallbackServiceProxy {
   let isLocal = false;
-  const listeners = createServiceListeners({ log, carrier: () => undefined, isLocal: () => isLocal });
+  const listeners = createServiceListeners({ log, remotePodDialer: () => undefined, isLocal: () => isLocal });
   /**
    * Whether the local route exists. It starts as `unknown`, because an earlier owner of the data plane may have left
    * its route.

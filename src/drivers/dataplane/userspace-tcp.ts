@@ -19,7 +19,7 @@ export interface ServiceTcpProxyOptions {
   log: Log;
   connectTimeoutMs: number;
   /** Returns the transport that reaches Pods on other machines, or undefined if there is none. */
-  carrier: () => RemotePodDialer | undefined;
+  remotePodDialer: () => RemotePodDialer | undefined;
 }
 
 /** A client for which the proxy is trying endpoints. */
@@ -36,7 +36,7 @@ export async function listenServiceTcp(
   port: number,
   options: ServiceTcpProxyOptions,
 ): Promise<TcpListener> {
-  const { log, connectTimeoutMs, carrier } = options;
+  const { log, connectTimeoutMs, remotePodDialer } = options;
   const sockets = new Set<Socket>();
   const server = createServer({ ...PROXY_TCP_KEEP_ALIVE, pauseOnConnect: true, allowHalfOpen: true });
   server.maxConnections = CONNECTIONS_PER_PORT_MAX;
@@ -63,11 +63,11 @@ export async function listenServiceTcp(
       failures.push(`${endpoint.ip}:${endpoint.port} ${error.message}`);
       attempt(to);
     };
-    const carry = endpoint.away && carrier();
-    if (endpoint.away && carry)
-      carry(endpoint.away, endpoint.port).then((stream) => {
+    const dialRemotePod = endpoint.away && remotePodDialer();
+    if (endpoint.away && dialRemotePod)
+      dialRemotePod(endpoint.away, endpoint.port).then((stream) => {
         address.remember(client.remoteAddress, endpoint);
-        joinCarried(client, stream);
+        joinRemoteStream(client, stream);
       }, next);
     else
       dial(endpoint, connectTimeoutMs, next, (upstream) => {
@@ -148,7 +148,7 @@ function join(client: Socket, upstream: Socket): void {
  * Proxies a client whose Pod is on another machine, by continuing its connection as a stream over the links between
  * nodes.
  */
-function joinCarried(client: Socket, stream: RemotePodStream): void {
+function joinRemoteStream(client: Socket, stream: RemotePodStream): void {
   // The client may have disconnected while the Pod was being dialled, and no further event would report that.
   if (client.destroyed) return stream.cancel('the client has gone');
   client.on('close', () => stream.cancel('the client has gone'));

@@ -51,12 +51,12 @@ export function createUserspaceDataplane(options: {
   const { log, reason, connectTimeoutMs } = options;
   let network: NodeNetwork | undefined;
   let ownership: DataplaneLock | undefined;
-  let carrier: RemotePodDialer | undefined;
+  let remotePodDialer: RemotePodDialer | undefined;
   let hasPolicies = false;
   let hasBalancers = false;
   const isLocal = (): boolean => network?.isLocal === true;
   const health = createHealthCheckServers(log, isLocal);
-  const listeners = createServiceListeners({ log, connectTimeoutMs, carrier: () => carrier, isLocal });
+  const listeners = createServiceListeners({ log, connectTimeoutMs, remotePodDialer: () => remotePodDialer, isLocal });
   const owns = (): boolean => ownership?.owns() ?? false;
 
   async function closeAll(): Promise<void> {
@@ -87,8 +87,8 @@ export function createUserspaceDataplane(options: {
     owns,
     // Nothing needs to be added, because all of 127.0.0.0/8 belongs to this host.
     claimAddress: () => Promise.resolve(),
-    useCarrier(given) {
-      carrier = given;
+    useRemotePodDialer(given) {
+      remotePodDialer = given;
       return true;
     },
     attachPod: () => Promise.resolve(),

@@ -56,7 +56,8 @@ export async function connectClusters(options: InterClusterLinkOptions): Promise
     version: release,
     boots: term,
     areGroups: true,
-    refusal: (member) => (others()[member]?.isRemoved === true ? `${FIXED_TEXTS.clusterRemoved} ${member}` : undefined),
+    checkAdmission: (member) =>
+      others()[member]?.isRemoved === true ? `${FIXED_TEXTS.clusterRemoved} ${member}` : undefined,
     identity: { ...credentials, authorityPem: '' },
     listen: { host: '', port: 0 },
   });

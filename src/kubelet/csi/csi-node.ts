@@ -24,7 +24,7 @@ export async function writeCsiNodeMetadata(
   drivers: readonly RegisteredCsiDriver[],
 ): Promise<void> {
   const labels = Object.assign({}, ...drivers.map(({ topology }) => topology)) as Record<string, string>;
-  const ids = Object.fromEntries(drivers.map(({ shown }) => [shown.name, shown.nodeID]));
+  const ids = Object.fromEntries(drivers.map(({ nodeDriver }) => [nodeDriver.name, nodeDriver.nodeID]));
   const { metadata } = await client.get<Node>(NODES, nodeName);
   const annotations = { [NODE_IDS]: JSON.stringify(ids) };
   const isSame = Object.entries(labels).every(([key, value]) => metadata.labels?.[key] === value);
@@ -42,13 +42,17 @@ export async function writeCsiNode(
   { drivers, isComplete }: { drivers: readonly RegisteredCsiDriver[]; isComplete: boolean },
 ): Promise<void> {
   const before = await readCsiNode(client, nodeName);
-  const names = new Set(drivers.map(({ shown }) => shown.name));
+  const names = new Set(drivers.map(({ nodeDriver }) => nodeDriver.name));
   const others = isComplete ? [] : (before?.spec.drivers ?? []).filter(({ name }) => !names.has(name));
-  const shown = [...others, ...drivers.map((driver) => driver.shown)].toSorted((a, b) => (a.name < b.name ? -1 : 1));
-  const abilities = JSON.stringify(
-    Object.fromEntries(drivers.filter((one) => one.abilities.length > 0).map((one) => [one.shown.name, one.abilities])),
+  const nodeDrivers = [...others, ...drivers.map((driver) => driver.nodeDriver)].toSorted((a, b) =>
+    a.name < b.name ? -1 : 1,
   );
-  const annotations = { ...before?.metadata.annotations, [CSI_CONTROLLER_ANNOTATION]: abilities };
+  const capabilities = JSON.stringify(
+    Object.fromEntries(
+      drivers.filter((one) => one.capabilities.length > 0).map((one) => [one.nodeDriver.name, one.capabilities]),
+    ),
+  );
+  const annotations = { ...before?.metadata.annotations, [CSI_CONTROLLER_ANNOTATION]: capabilities };
   if (before === undefined) {
     const { metadata } = await client.get<Node>(NODES, nodeName);
     const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name: nodeName, uid: metadata.uid ?? '' }];
@@ -56,12 +60,12 @@ export async function writeCsiNode(
     await client.create<CSINode>(CSI_NODES, {
       apiVersion: 'storage.k8s.io/v1',
       metadata: made,
-      spec: { drivers: shown },
+      spec: { drivers: nodeDrivers },
     });
-  } else if (!deepEqual(before.spec.drivers, shown) || !deepEqual(before.metadata.annotations, annotations))
+  } else if (!deepEqual(before.spec.drivers, nodeDrivers) || !deepEqual(before.metadata.annotations, annotations))
     await client.update<CSINode>(CSI_NODES, {
       ...before,
       metadata: { ...before.metadata, annotations },
-      spec: { drivers: shown },
+      spec: { drivers: nodeDrivers },
     });
 }

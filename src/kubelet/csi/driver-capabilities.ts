@@ -44,9 +44,9 @@ const CONTROLLER_RPC: Record<number, CsiControllerCapability> = {
 const SERVICE = { controller: 1, topology: 2 };
 
 export interface RegisteredCsiDriver extends CsiNodeDriverClient {
-  readonly shown: CSINodeDriver;
+  readonly nodeDriver: CSINodeDriver;
   readonly topology: Readonly<Record<string, string>>;
-  readonly abilities: readonly CsiControllerCapability[];
+  readonly capabilities: readonly CsiControllerCapability[];
 }
 
 /** Queries a driver's node information and capabilities. @throws KUBELET_PLUGIN if the response is unusable. */
@@ -60,19 +60,19 @@ export async function queryCsiDriver(plugins: Plugins, plugin: PluginInfo): Prom
     'Identity/GetPluginCapabilities',
   );
   const services = capabilities.flatMap(({ service }) => service?.type ?? []);
-  const abilities = services.includes(SERVICE.controller)
+  const controllerRpcs = services.includes(SERVICE.controller)
     ? // A driver that was started in node-only mode may advertise the controller service without serving it.
       await query<Capabilities>('Controller/ControllerGetCapabilities').then(typesOf, () => [])
     : [];
   const topology = node.accessibleTopology?.segments ?? {};
   const count = node.maxVolumesPerNode;
-  const shown: CSINodeDriver = {
+  const nodeDriver: CSINodeDriver = {
     name: plugin.name,
     nodeID: node.nodeId,
     topologyKeys: Object.keys(topology),
     ...(count > 0 ? { allocatable: { count: Math.min(count, COUNT_MAX) } } : {}),
   };
-  refuseNonsense(shown, topology);
+  refuseNonsense(nodeDriver, topology);
   return {
     plugin,
     call,
@@ -81,11 +81,11 @@ export async function queryCsiDriver(plugins: Plugins, plugin: PluginInfo): Prom
     expands: rpcs.includes(NODE_RPC.expand),
     supportsSinglePod: rpcs.includes(NODE_RPC.onePod),
     takesGroup: rpcs.includes(NODE_RPC.mountGroup),
-    abilities: [
-      ...abilities.flatMap((type) => CONTROLLER_RPC[type] ?? []),
+    capabilities: [
+      ...controllerRpcs.flatMap((type) => CONTROLLER_RPC[type] ?? []),
       ...(services.includes(SERVICE.topology) ? (['topology'] as const) : []),
     ],
-    shown,
+    nodeDriver,
   };
 }
 
@@ -111,9 +111,9 @@ function callerOf(plugins: Plugins, plugin: PluginInfo): CsiNodeDriverClient['ca
  * Rejects invalid information from a CSI driver. The API would otherwise reject the whole CSINode, including the node's
  * other drivers.
  */
-function refuseNonsense(shown: CSINodeDriver, topology: Record<string, string>): void {
+function refuseNonsense(nodeDriver: CSINodeDriver, topology: Record<string, string>): void {
   const causes = new ValidationCauses();
-  const object = { metadata: {}, spec: { drivers: [shown] } };
+  const object = { metadata: {}, spec: { drivers: [nodeDriver] } };
   checkValueRules(causes, 'always', { kind: { kind: 'CSINode', typeName: 'io.k8s.api.storage.v1.CSINode' }, object });
   validateLabels(causes, 'accessibleTopology', topology);
   const [first] = causes.list;

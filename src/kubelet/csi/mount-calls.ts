@@ -55,7 +55,7 @@ export interface CsiMountRecord {
 
 /** A CSI mount's record, together with what is needed to call its driver. */
 export interface CsiMountContext {
-  note: CsiMountRecord;
+  record: CsiMountRecord;
   driver: CsiNodeDriverClient;
   folder: PluginFolder;
 }
@@ -82,7 +82,7 @@ const groupOf = ({ capability, isReadOnly, fsGroup }: CsiVolume): number | undef
   capability.mount !== undefined && !isReadOnly ? fsGroup : undefined;
 
 /** The fields that the stage and publish requests have in common. */
-function requestOf({ note, driver, folder }: CsiMountContext, volume: CsiVolume): object {
+function requestOf({ record, driver, folder }: CsiMountContext, volume: CsiVolume): object {
   const group = groupOf(volume);
   const capability = volumeCapabilityForDriver(volume.capability, driver.supportsSinglePod);
   const volumeCapability =
@@ -90,63 +90,67 @@ function requestOf({ note, driver, folder }: CsiMountContext, volume: CsiVolume)
       ? { ...capability, mount: { ...capability.mount, volumeMountGroup: String(group) } }
       : capability;
   return {
-    volumeId: note.handle,
+    volumeId: record.handle,
     publishContext: volume.publishContext,
     volumeCapability,
     volumeContext: volume.context,
-    ...(note.staging === '' ? {} : { stagingTargetPath: folder.pathFor(driver.plugin, note.staging) }),
+    ...(record.staging === '' ? {} : { stagingTargetPath: folder.pathFor(driver.plugin, record.staging) }),
   };
 }
 
 export async function stageCsiVolume(mount: CsiMountContext, volume: CsiVolume, signal?: AbortSignal): Promise<void> {
-  await mount.folder.make(mount.note.staging);
+  await mount.folder.make(mount.record.staging);
   const request = { ...requestOf(mount, volume), secrets: volume.secrets.stage };
   await mount.driver.call('csi.v1.Node/NodeStageVolume', request, CSI_CALL_TIMEOUT_MS, signal);
 }
 
 export async function publishCsiVolume(mount: CsiMountContext, volume: CsiVolume): Promise<void> {
-  const { note, driver, folder } = mount;
-  await folder.make(parentOf(note.target));
+  const { record, driver, folder } = mount;
+  await folder.make(parentOf(record.target));
   const request = {
     ...requestOf(mount, volume),
-    targetPath: folder.pathFor(driver.plugin, note.target),
+    targetPath: folder.pathFor(driver.plugin, record.target),
     readonly: volume.isReadOnly,
     secrets: volume.secrets.publish,
   };
   await driver.call('csi.v1.Node/NodePublishVolume', request, CSI_CALL_TIMEOUT_MS);
   const group = groupOf(volume);
-  if (group !== undefined && !driver.takesGroup) await folder.giveToGroup(note.target, group);
+  if (group !== undefined && !driver.takesGroup) await folder.giveToGroup(record.target, group);
 }
 
-export async function unpublishCsiVolume({ note, driver, folder }: CsiMountContext): Promise<void> {
-  const targetPath = folder.pathFor(driver.plugin, note.target);
-  await driver.call('csi.v1.Node/NodeUnpublishVolume', { volumeId: note.handle, targetPath }, CSI_CALL_TIMEOUT_MS);
-  await folder.removeEmpty(note.target);
-  let parent = parentOf(note.target);
+export async function unpublishCsiVolume({ record, driver, folder }: CsiMountContext): Promise<void> {
+  const targetPath = folder.pathFor(driver.plugin, record.target);
+  await driver.call('csi.v1.Node/NodeUnpublishVolume', { volumeId: record.handle, targetPath }, CSI_CALL_TIMEOUT_MS);
+  await folder.removeEmpty(record.target);
+  let parent = parentOf(record.target);
   await folder.removeEmpty(parent);
   // The Pod's own folder is removed with its last volume.
   while ((parent = parentOf(parent)).startsWith('pods/')) await folder.removeEmpty(parent);
 }
 
-export async function unstageCsiVolume({ note, driver, folder }: CsiMountContext): Promise<void> {
-  const stagingTargetPath = folder.pathFor(driver.plugin, note.staging);
-  await driver.call('csi.v1.Node/NodeUnstageVolume', { volumeId: note.handle, stagingTargetPath }, CSI_CALL_TIMEOUT_MS);
-  await folder.removeEmpty(note.staging);
-  await folder.removeEmpty(parentOf(note.staging));
+export async function unstageCsiVolume({ record, driver, folder }: CsiMountContext): Promise<void> {
+  const stagingTargetPath = folder.pathFor(driver.plugin, record.staging);
+  await driver.call(
+    'csi.v1.Node/NodeUnstageVolume',
+    { volumeId: record.handle, stagingTargetPath },
+    CSI_CALL_TIMEOUT_MS,
+  );
+  await folder.removeEmpty(record.staging);
+  await folder.removeEmpty(parentOf(record.staging));
 }
 
 export async function expandCsiVolumeOnNode(
-  { note, driver, folder }: CsiMountContext,
+  { record, driver, folder }: CsiMountContext,
   { capability, secrets }: ExpandedCsiVolume,
   bytes: number,
 ): Promise<void> {
   const request = {
-    volumeId: note.handle,
-    volumePath: folder.pathFor(driver.plugin, note.target),
+    volumeId: record.handle,
+    volumePath: folder.pathFor(driver.plugin, record.target),
     capacityRange: { requiredBytes: bytes },
     volumeCapability: volumeCapabilityForDriver(capability, driver.supportsSinglePod),
     secrets,
-    ...(note.staging === '' ? {} : { stagingTargetPath: folder.pathFor(driver.plugin, note.staging) }),
+    ...(record.staging === '' ? {} : { stagingTargetPath: folder.pathFor(driver.plugin, record.staging) }),
   };
   await driver.call('csi.v1.Node/NodeExpandVolume', request, CSI_CALL_TIMEOUT_MS);
 }

@@ -87,7 +87,7 @@ export function createCsiVolumes(options: {
   changed: () => void;
 }): CsiVolumes {
   const { drivers, folder, log, nodeName, changed } = options;
-  const notes = new Map<string, CsiMountRecord>();
+  const records = new Map<string, CsiMountRecord>();
   /**
    * Operations on one volume run in sequence, so that the last Pod to leave does not unstage the volume while a new Pod
    * is mounting it.
@@ -104,81 +104,82 @@ export function createCsiVolumes(options: {
     return await sequences(key, work);
   };
 
-  const othersOf = (note: CsiMountRecord): CsiMountRecord[] =>
-    [...notes.values()].filter((other) => other !== note && other.staging !== '' && keyOf(other) === keyOf(note));
+  const othersOf = (record: CsiMountRecord): CsiMountRecord[] =>
+    [...records.values()].filter((other) => other !== record && other.staging !== '' && keyOf(other) === keyOf(record));
 
-  const fileSystemOf = (note: CsiMountRecord): string | undefined => folder.fileSystemAt?.(note.target);
-  const isWatched = (note: CsiMountRecord): boolean =>
-    note.fileSystem !== undefined || (note.driver === REPLICATED_VOLUME_DRIVER && folder.fileSystemAt !== undefined);
-  const isLost = (note: CsiMountRecord): boolean => isWatched(note) && fileSystemOf(note) === undefined;
+  const fileSystemOf = (record: CsiMountRecord): string | undefined => folder.fileSystemAt?.(record.target);
+  const isWatched = (record: CsiMountRecord): boolean =>
+    record.fileSystem !== undefined ||
+    (record.driver === REPLICATED_VOLUME_DRIVER && folder.fileSystemAt !== undefined);
+  const isLost = (record: CsiMountRecord): boolean => isWatched(record) && fileSystemOf(record) === undefined;
   /** The mount records, keyed by the host paths that `publish` has returned. */
   const published = new Map<string, CsiMountRecord>();
 
   async function confirm(hostPath: string): Promise<string> {
-    const note = published.get(hostPath);
+    const record = published.get(hostPath);
     // The replicated volume driver is pinged first, because its file systems still look mounted after its process has
     // died. If a driver process responds, it has already unmounted such stale file systems.
-    if (note?.driver === REPLICATED_VOLUME_DRIVER)
+    if (record?.driver === REPLICATED_VOLUME_DRIVER)
       await drivers.driver(REPLICATED_VOLUME_DRIVER).call('csi.v1.Node/NodeGetInfo', {}, CSI_LIVENESS_TIMEOUT_MS);
-    const fileSystem = note && fileSystemOf(note);
-    if (note === undefined || fileSystem === undefined)
+    const fileSystem = record && fileSystemOf(record);
+    if (record === undefined || fileSystem === undefined)
       throw new KontikiError('KUBELET_VOLUME', 'it is not mounted', 'later');
-    if (note.fileSystem !== fileSystem)
-      await inSequence(keyOf(note), async () => {
-        note.fileSystem = fileSystem;
-        if (notes.get(idOf(note)) === note) await folder.save(idOf(note), note);
+    if (record.fileSystem !== fileSystem)
+      await inSequence(keyOf(record), async () => {
+        record.fileSystem = fileSystem;
+        if (records.get(idOf(record)) === record) await folder.save(idOf(record), record);
       });
     return fileSystem;
   }
 
   const mount = async (volume: CsiVolume, signal?: AbortSignal): Promise<CsiMountRecord> => {
     const driver = drivers.driver(volume.driver);
-    const note = buildCsiMountRecord(volume, driver, nodeName);
-    const isTaken = [...notes.values()].some((one) => keyOf(one) === keyOf(note) && one.podUid !== note.podUid);
+    const record = buildCsiMountRecord(volume, driver, nodeName);
+    const isTaken = [...records.values()].some((one) => keyOf(one) === keyOf(record) && one.podUid !== record.podUid);
     // A single-Pod volume is also in use while it is being mounted for another Pod, or is still mounted after that Pod
     // has terminated.
     if (isSinglePodCapability(volume.capability) && isTaken) {
       const why = 'volume uses the ReadWriteOncePod access mode and is already in use by another pod';
       throw new KontikiError('KUBELET_VOLUME', why, 'later');
     }
-    const at = { note, driver, folder };
-    note.fileSystem = notes.get(idOf(note))?.fileSystem;
-    await folder.save(idOf(note), note);
-    notes.set(idOf(note), note);
+    const at = { record, driver, folder };
+    record.fileSystem = records.get(idOf(record))?.fileSystem;
+    await folder.save(idOf(record), record);
+    records.set(idOf(record), record);
     changed();
-    const isStaged = staged.has(keyOf(note)) && othersOf(note).some((other) => other.isMounted && !isLost(other));
-    if (note.staging !== '' && !isStaged) {
+    const isStaged = staged.has(keyOf(record)) && othersOf(record).some((other) => other.isMounted && !isLost(other));
+    if (record.staging !== '' && !isStaged) {
       await stageCsiVolume(at, volume, signal);
-      staged.add(keyOf(note));
+      staged.add(keyOf(record));
     }
     await publishCsiVolume(at, volume);
-    note.isMounted = true;
-    note.fileSystem = fileSystemOf(note);
-    await folder.save(idOf(note), note);
-    return note;
+    record.isMounted = true;
+    record.fileSystem = fileSystemOf(record);
+    await folder.save(idOf(record), record);
+    return record;
   };
 
-  const unmount = async (note: CsiMountRecord): Promise<void> => {
+  const unmount = async (record: CsiMountRecord): Promise<void> => {
     // Another call has removed the mount record in the meantime.
-    if (notes.get(idOf(note)) !== note) return;
-    const at = { note, driver: drivers.driver(note.driver), folder };
+    if (records.get(idOf(record)) !== record) return;
+    const at = { record, driver: drivers.driver(record.driver), folder };
     await unpublishCsiVolume(at);
-    if (note.staging !== '' && othersOf(note).length === 0) {
-      staged.delete(keyOf(note));
+    if (record.staging !== '' && othersOf(record).length === 0) {
+      staged.delete(keyOf(record));
       await unstageCsiVolume(at);
     }
-    notes.delete(idOf(note));
-    published.delete(folder.hostPath(note.target));
-    await folder.forget(idOf(note));
+    records.delete(idOf(record));
+    published.delete(folder.hostPath(record.target));
+    await folder.forget(idOf(record));
     changed();
   };
 
   const unmountAll = async (podUid: string): Promise<void> => {
     await recovered.promise;
-    const own = [...notes.values()].filter((note) => note.podUid === podUid);
+    const own = [...records.values()].filter((record) => record.podUid === podUid);
     // While the volume works, no attempt waits for its copies.
-    for (const note of own) if (!note.isMounted || isLost(note)) pending.cancel(note);
-    await allDone(own.map((note) => inSequence(keyOf(note), () => unmount(note))));
+    for (const record of own) if (!record.isMounted || isLost(record)) pending.cancel(record);
+    await allDone(own.map((record) => inSequence(keyOf(record), () => unmount(record))));
   };
 
   const sweep = createPodResourceSweeper({ log, failure: 'failed to unmount a CSI volume', takeBack: unmountAll });
@@ -186,24 +187,24 @@ export function createCsiVolumes(options: {
   return {
     async recover() {
       try {
-        for (const note of (await folder.notes()) as CsiMountRecord[])
-          if ('handle' in note) notes.set(idOf(note), note);
+        for (const record of (await folder.notes()) as CsiMountRecord[])
+          if ('handle' in record) records.set(idOf(record), record);
       } catch (error) {
         log.error('failed to read the saved list of CSI mounts', { error: errorMessageOf(error) }, MOUNTS_UNKNOWN);
       }
       isRecovered = true;
       recovered.resolve();
-      if (notes.size > 0) changed();
+      if (records.size > 0) changed();
     },
     publish: (volume, { isRunning, podEnded }) =>
       pending.run(volume, podEnded, (signal) =>
         inSequence(keyOf(volume), async () => {
-          const known = notes.get(idOf(volume));
-          const note = isRunning && known?.isMounted === true ? known : await mount(volume, signal);
+          const known = records.get(idOf(volume));
+          const record = isRunning && known?.isMounted === true ? known : await mount(volume, signal);
           // Earlier releases did not record the file system.
-          note.fileSystem ??= fileSystemOf(note);
-          const hostPath = folder.hostPath(note.target);
-          published.set(hostPath, note);
+          record.fileSystem ??= fileSystemOf(record);
+          const hostPath = folder.hostPath(record.target);
+          published.set(hostPath, record);
           return hostPath;
         }),
       ),
@@ -213,22 +214,22 @@ export function createCsiVolumes(options: {
     notedAt: (hostPath) => published.get(hostPath)?.fileSystem,
     confirm,
     unpublish: unmountAll,
-    mounts: () => [...notes.values()],
+    mounts: () => [...records.values()],
     async expand(volume, bytes) {
-      const note = notes.get(idOf(volume));
-      if (note === undefined) return;
-      const driver = drivers.driver(note.driver);
+      const record = records.get(idOf(volume));
+      if (record === undefined) return;
+      const driver = drivers.driver(record.driver);
       if (driver.expands)
-        await inSequence(keyOf(note), () => expandCsiVolumeOnNode({ note, driver, folder }, volume, bytes));
+        await inSequence(keyOf(record), () => expandCsiVolumeOnNode({ record, driver, folder }, volume, bytes));
     },
     sweep(podUids) {
-      sweep(new Set([...notes.values()].map(({ podUid }) => podUid)).difference(podUids));
+      sweep(new Set([...records.values()].map(({ podUid }) => podUid)).difference(podUids));
     },
     ownPath: (path) => folder.ownPath(path),
     inUse() {
       if (!isRecovered) return undefined;
       return [
-        ...new Set([...notes.values()].map(({ driver, handle }) => csiVolumeInUseName(driver, handle))),
+        ...new Set([...records.values()].map(({ driver, handle }) => csiVolumeInUseName(driver, handle))),
       ].toSorted();
     },
   };

@@ -97,7 +97,7 @@ interface EvictorOptions {
   /** The boot id of the machine, which other nodes may share. */
   bootId: string;
   /** Measures the free resources; absent if the machine cannot be measured. */
-  room: (() => Promise<HostFreeResources>) | undefined;
+  measureFreeResources: (() => Promise<HostFreeResources>) | undefined;
   /** Absent where Pods have no common cgroup. */
   podsCgroup?: PodsCgroup | undefined;
   workers: () => PodWorker[];
@@ -132,7 +132,7 @@ function createPressureConditions({ clock, changed }: EvictorOptions) {
 }
 
 export function createEvictor(options: EvictorOptions): Evictor {
-  const { clock, log, runtime, room, podsCgroup } = options;
+  const { clock, log, runtime, measureFreeResources, podsCgroup } = options;
   const { report, pressures } = createPressureConditions(options);
   let stopped = false;
   let evictedMs = -Infinity;
@@ -186,8 +186,8 @@ export function createEvictor(options: EvictorOptions): Evictor {
 
   /** Answers another node on this machine that asks which Pod this node would evict. */
   async function bid(shortage: PressureResource): Promise<NodeEvictionProposal | undefined> {
-    if (!room || stopped) return undefined;
-    const now = await room();
+    if (!measureFreeResources || stopped) return undefined;
+    const now = await measureFreeResources();
     if (!detectResourcePressure(now).has(shortage)) return undefined;
     const victim = await firstToGo(now, shortage);
     return { rank: victim ? evictionRankOf(victim) : null, hasEvicted: clock.monotonicMs() - evictedMs < CHECK_MS };
@@ -198,7 +198,7 @@ export function createEvictor(options: EvictorOptions): Evictor {
 
   const loop = createLoop({
     clock,
-    run: () => room && checkPressure(room),
+    run: () => measureFreeResources && checkPressure(measureFreeResources),
     pauseMs: CHECK_MS,
     failed: (error) => log.debug('failed to measure the resource usage of this node', { error: errorMessageOf(error) }),
     log,
@@ -210,7 +210,7 @@ export function createEvictor(options: EvictorOptions): Evictor {
   const urgent = podsCgroup && createUrgentShortageWatch({ clock, log, cgroup: podsCgroup, evict: evictAtOnce });
   return {
     start() {
-      if (room) loop.start();
+      if (measureFreeResources) loop.start();
       urgent?.start();
     },
     stop() {

@@ -57,7 +57,7 @@ function emitClaims(metrics: Metrics, found: { pod: Pod; volumes: VolumeStats[] 
 export interface KubeletGaugeSources {
   nodeName: string;
   pods: readonly PodWithVolumePaths[];
-  view: ContainerRuntimeListing;
+  listing: ContainerRuntimeListing;
   disk: PodDiskUsageMeter;
 }
 
@@ -69,7 +69,7 @@ export async function collectKubeletGauges(from: KubeletGaugeSources): Promise<M
   // The gauges are rebuilt each time, so that those of removed objects disappear.
   const now = createMetrics();
   now.gauge('kubelet_node_name', 'The name of this node', ['node']).set({ node: from.nodeName }, 1);
-  emitPods(now, from.view);
+  emitPods(now, from.listing);
   emitVolumes(now, from.pods);
   const claims: { pod: Pod; volumes: VolumeStats[] }[] = [];
   for (const asked of from.pods) claims.push({ pod: asked.pod, volumes: await from.disk.claims(asked) });

@@ -21,7 +21,7 @@ export interface ContainerSpecSources {
   pod: Pod;
   spec: ResolvedContainer;
   attempt: number;
-  facts: DownwardApiValues;
+  downwardApi: DownwardApiValues;
   references: PodReferenceLookup;
   volumes: () => Map<string, string>;
   devices: () => Promise<DraDevicesByClaim>;
@@ -43,7 +43,7 @@ export async function buildContainerSpec(
     grant: () => Promise<GrantedDevices | undefined>;
   },
 ): Promise<ContainerSpec> {
-  const { pod, spec, facts, references, target } = sources;
+  const { pod, spec, downwardApi, references, target } = sources;
   const volumes = sources.volumes();
   const granted = await from.grant();
   const hasClaims = (spec.resources?.claims ?? []).length > 0;
@@ -53,7 +53,7 @@ export async function buildContainerSpec(
     const hostPath = volumes.get(volume);
     return hostPath === undefined ? undefined : await from.readFile({ hostPath, path, bytesMax: ENV_FILE_BYTES_MAX });
   };
-  const env = await buildContainerEnvironment(spec, { pod, facts, references, readFile });
+  const env = await buildContainerEnvironment(spec, { pod, downwardApi, references, readFile });
   const own = [...env].map(([name, value]) => ({ name, value }));
   const mounts = await from.cover(buildContainerMounts(pod, spec, { volumes, env }));
   const devices = [...volumeDevicesOf(pod, spec, volumes), ...(granted?.devices ?? [])];

@@ -22,7 +22,7 @@ interface PodFacts {
   containers: readonly ContainerFacts[];
   initialized: boolean;
   /** Set if the node has terminated the Pod early. */
-  ending: object | undefined;
+  terminationReason: object | undefined;
 }
 
 const hasSucceeded = ({ current, stopCause }: ContainerFacts): boolean =>
@@ -36,10 +36,10 @@ const hasStartedOnce = ({ current, previous }: ContainerFacts): boolean =>
  * Any earlier, and schedulers would treat its resources as free while a sidecar is still working. Any later, and a Job
  * would keep waiting for a deleted Pod, even one whose containers never started.
  */
-export function computePodPhase({ pod, machine, containers, initialized, ending }: PodFacts): string {
+export function computePodPhase({ pod, machine, containers, initialized, terminationReason }: PodFacts): string {
   // Succeeded and Failed are final, whichever component wrote them.
   if (isPodTerminal(pod)) return pod.status?.phase ?? 'Failed';
   const main = containers.filter(({ isInit, isEphemeral }) => !isInit && !isEphemeral);
   if (!STOPPED_POD_STATES.includes(machine)) return initialized && main.every(hasStartedOnce) ? 'Running' : 'Pending';
-  return machine !== 'expired' && ending === undefined && main.every(hasSucceeded) ? 'Succeeded' : 'Failed';
+  return machine !== 'expired' && terminationReason === undefined && main.every(hasSucceeded) ? 'Succeeded' : 'Failed';
 }

@@ -197,7 +197,7 @@ export class PodContainers {
       spec: { ...tracked.spec, resources: allocated },
       attempt,
       sandboxId: sandbox.id,
-      facts: this.#pod.reports.facts(),
+      downwardApi: this.#pod.reports.facts(),
       references: this.#pod.reports.references(),
       volumes: () => this.#sandbox.volumes,
       checkVolumes: () => this.#mounts.beforeStart(tracked),

@@ -82,7 +82,7 @@ export class PodStatusReporter {
   status(seen: {
     machine: string;
     containers: readonly TrackedContainer[];
-    ending: PodTerminationReason | undefined;
+    terminationReason: PodTerminationReason | undefined;
     isWithdrawn: boolean;
     resize: PodResizeView;
   }): Pod | undefined {
@@ -97,7 +97,7 @@ export class PodStatusReporter {
         hostIp: this.#kubelet.config.hostIp,
         hasSandbox: this.#subject.sandbox()?.state === 'ready',
         initialized: isPodInitialized(seen.containers),
-        ending: seen.ending,
+        terminationReason: seen.terminationReason,
         isWithdrawn: seen.isWithdrawn,
         isFenced: this.#isFenced,
         resize: seen.resize,

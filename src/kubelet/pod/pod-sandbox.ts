@@ -68,17 +68,17 @@ export class PodSandbox {
   readonly #ended = new AbortController();
 
   /**
-   * Creates the manager of one Pod's sandbox. `seen` holds the Pod's sandboxes and containers as the runtime lists
+   * Creates the manager of one Pod's sandbox. `listing` holds the Pod's sandboxes and containers as the runtime lists
    * them.
    */
-  constructor(kubelet: KubeletDependencies, pod: PodWorkerContext, seen: ContainerRuntimeListing) {
+  constructor(kubelet: KubeletDependencies, pod: PodWorkerContext, listing: ContainerRuntimeListing) {
     this.#kubelet = kubelet;
     this.#pod = pod;
-    const [newest, ...others] = seen.sandboxes.toSorted(
+    const [newest, ...others] = listing.sandboxes.toSorted(
       (a, b) => b.attempt - a.attempt || b.createdAtMs - a.createdAtMs,
     );
     this.#state = newest;
-    this.#earlier = [...others, ...lostSandboxes(seen)].map(({ id }) => ({ id, isOver: false }));
+    this.#earlier = [...others, ...lostSandboxes(listing)].map(({ id }) => ({ id, isOver: false }));
     this.#tokens = createPodTokens({
       client: kubelet.client,
       clock: kubelet.clock,
@@ -126,8 +126,8 @@ export class PodSandbox {
 
   /** Takes over a sandbox that kept running from an earlier process of this node. */
   async adopt(): Promise<void> {
-    const { addresses, log } = this.#kubelet;
-    if (this.#state?.ip !== undefined) addresses.adopt(this.#pod.uid, this.#state.ip);
+    const { ipAllocator, log } = this.#kubelet;
+    if (this.#state?.ip !== undefined) ipAllocator.adopt(this.#pod.uid, this.#state.ip);
     // Each step runs even if the others fail: the network can be connected without the API, and failed volume mounts
     // are retried later.
     for (const part of [
@@ -177,7 +177,7 @@ export class PodSandbox {
       getImage: (image, policy) => ensurePodImage(this.#kubelet, { pod, image, policy, references, event }),
       tokens: this.#tokens,
       csi: this.#kubelet.csi,
-      folders: this.#kubelet.folders,
+      folders: this.#kubelet.hostPaths,
       neighbours: () => this.#kubelet.workers.measured(),
       client: this.#kubelet.client,
       nowMs: () => this.#kubelet.clock.wallMs(),
@@ -250,7 +250,7 @@ export class PodSandbox {
 
   /** Creates the sandbox. Returns false if that failed; the failure has already been reported. */
   async prepare(attempt: number): Promise<boolean> {
-    const { runtime, addresses, config } = this.#kubelet;
+    const { runtime, ipAllocator, config } = this.#kubelet;
     const { pod, uid } = this.#pod;
     try {
       await this.#endEarlier();
@@ -261,7 +261,7 @@ export class PodSandbox {
           refused,
           'never',
         );
-      const podIp = pod.spec?.hostNetwork ? undefined : addresses.take(uid);
+      const podIp = pod.spec?.hostNetwork ? undefined : ipAllocator.take(uid);
       const nameServer = await config.nameServer?.();
       const spec = buildSandboxSpec(pod, {
         attempt,
@@ -296,7 +296,7 @@ export class PodSandbox {
     } catch (error) {
       if (this.#pod.closed) return false;
       if (isKontikiError(error, 'KUBELET_SYSCTL')) {
-        addresses.release(this.#pod.uid);
+        ipAllocator.release(this.#pod.uid);
         this.#pod.ending.reject('SysctlForbidden', errorMessageOf(error));
         return false;
       }
@@ -424,7 +424,7 @@ export class PodSandbox {
    * retried: the sandbox by a later check of this Pod, volumes and devices by the sweeps of the kubelet.
    */
   async retire(): Promise<void> {
-    const { runtime, dataplane, addresses, clock, log } = this.#kubelet;
+    const { runtime, dataplane, ipAllocator, clock, log } = this.#kubelet;
     const sandbox = this.#state;
     if (sandbox?.state !== 'ready') return;
     const isFirst = this.#retiredAtMs === -Infinity;
@@ -443,7 +443,7 @@ export class PodSandbox {
       this.#state = sandbox;
       return;
     }
-    addresses.release(this.#pod.uid);
+    ipAllocator.release(this.#pod.uid);
     // The volumes are released at once, since another node may want them.
     const volumes = this.#kubelet.csi?.unpublish(this.#pod.uid) ?? Promise.resolve();
     for (const result of await Promise.allSettled([volumes, this.#kubelet.devices.unprepare(this.#pod.uid)]))
@@ -453,7 +453,7 @@ export class PodSandbox {
 
   /** Removes everything that the runtime has of this Pod. */
   async cleanUp(): Promise<void> {
-    const { runtime, dataplane, addresses } = this.#kubelet;
+    const { runtime, dataplane, ipAllocator } = this.#kubelet;
     const { uid } = this.#pod;
     const { sandboxes: all, containers } = await this.#kubelet.runtimeView();
     const own = containers.filter((state) => state.podUid === uid);
@@ -464,7 +464,7 @@ export class PodSandbox {
     await this.#kubelet.devices.unprepare(uid);
     await this.#kubelet.shownVolumes.hide(uid);
     await this.#kubelet.volumes.remove(uid);
-    addresses.release(uid);
+    ipAllocator.release(uid);
   }
 }
 

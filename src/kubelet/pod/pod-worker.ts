@@ -79,7 +79,7 @@ export class PodWorker implements PodWorkerContext {
   #goneFromApi = false;
   #isWithdrawn = false;
 
-  constructor(kubelet: KubeletDependencies, pod: Pod, seen: ContainerRuntimeListing) {
+  constructor(kubelet: KubeletDependencies, pod: Pod, listing: ContainerRuntimeListing) {
     this.#kubelet = kubelet;
     this.#pod = pod;
     this.uid = pod.metadata.uid ?? '';
@@ -87,10 +87,10 @@ export class PodWorker implements PodWorkerContext {
     this.#journal = new PodTransitionJournal(kubelet.clock);
     this.reports = new PodStatusReporter(kubelet, { pod: () => this.#pod, sandbox: () => this.#sandbox.state });
     this.tasks = new PodTasks(kubelet.log, pod.metadata.name ?? '');
-    this.#sandbox = new PodSandbox(kubelet, this, seen);
+    this.#sandbox = new PodSandbox(kubelet, this, listing);
     this.#removal = new PodRemoval(kubelet, this.#sandbox, this.tasks);
     const sandbox = this.#sandbox.state;
-    this.isAdmitted = seen.sandboxes.length > 0 || pod.status?.startTime !== undefined;
+    this.isAdmitted = listing.sandboxes.length > 0 || pod.status?.startTime !== undefined;
     this.#parts = new PodContainers(kubelet, this, this.#sandbox);
     this.ending = new EarlyPodTermination(this, this.#parts);
     this.#resize = new PodResizer(kubelet, this);
@@ -109,14 +109,14 @@ export class PodWorker implements PodWorkerContext {
         this.ending.endEarly({ reason: POD_EVICTED_REASON, message }, 0);
       },
     });
-    this.containers.push(...trackContainers({ pod, sandboxId: sandbox?.id, seen, stops: this.stops }));
+    this.containers.push(...trackContainers({ pod, sandboxId: sandbox?.id, listing, stops: this.stops }));
     this.#state = derivePodState({
       deleting: pod.metadata.deletionTimestamp !== undefined,
       finished: isPodTerminal(pod),
       expiring: this.ending.reason !== undefined,
       sandbox: { state: sandbox?.state ?? 'absent', attempt: sandbox?.attempt ?? 0 },
       initialized: isPodInitialized(this.containers),
-      anyContainer: seen.containers.length > 0,
+      anyContainer: listing.containers.length > 0,
     });
   }
 
@@ -191,15 +191,15 @@ export class PodWorker implements PodWorkerContext {
   }
 
   /** Updates the Pod from a runtime listing, after a runtime event or a periodic resync. */
-  observe(seen: ContainerRuntimeListing): void {
+  observe(listing: ContainerRuntimeListing): void {
     if (this.#closed) return;
-    this.#parts.observe(seen);
+    this.#parts.observe(listing);
     this.#heedPhase();
     this.#resize.reconcile();
     if (this.#sandbox.isLeft && ['finished', 'expired'].includes(this.#state.value))
       this.tasks.run(() => this.#retire());
-    const sandbox = seen.sandboxes.find((state) => state.id === this.#sandbox.state?.id);
-    if (this.#sandbox.madeAtMs >= seen.takenAtMs) return;
+    const sandbox = listing.sandboxes.find((state) => state.id === this.#sandbox.state?.id);
+    if (this.#sandbox.madeAtMs >= listing.takenAtMs) return;
     if (this.#sandbox.state && sandbox?.state !== 'ready' && ['initializing', 'running'].includes(this.#state.value)) {
       this.reports.event('Normal', 'SandboxChanged', 'Pod sandbox changed, it will be killed and re-created.');
       this.dispatch({ type: 'SANDBOX_LOST' });
@@ -314,8 +314,8 @@ export class PodWorker implements PodWorkerContext {
   #takeEphemeral(): void {
     for (const spec of this.#pod.spec?.ephemeralContainers ?? []) {
       if (this.containerNamed(spec.name)) continue;
-      const seen = { takenAtMs: this.#kubelet.clock.monotonicMs(), sandboxes: [], containers: [] };
-      const from = { pod: this.#pod, sandboxId: this.sandboxId, seen, stops: this.stops };
+      const listing = { takenAtMs: this.#kubelet.clock.monotonicMs(), sandboxes: [], containers: [] };
+      const from = { pod: this.#pod, sandboxId: this.sandboxId, listing, stops: this.stops };
       this.containers.push(trackContainer(spec, 'ephemeral', from));
     }
     this.#startEphemeral();
@@ -477,7 +477,7 @@ export class PodWorker implements PodWorkerContext {
     const seen = {
       machine,
       containers,
-      ending: ending.reason,
+      terminationReason: ending.reason,
       isWithdrawn: this.#isWithdrawn,
       resize: this.#resize.view,
     };

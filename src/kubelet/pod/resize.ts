@@ -54,7 +54,7 @@ export class PodResizer {
     if (wants.length > 0) {
       const { cpuMillis, memoryBytes } = this.#kubelet.config;
       const wanted = sumReservedResources(own.map(({ spec }) => reservedResourcesOf(spec.resources ?? {})));
-      const others = this.#kubelet.workers.claimedByOthers(this.#pod.uid);
+      const others = this.#kubelet.workers.reservedByOthers(this.#pod.uid);
       this.#pending = checkResizeFits(wanted, others, { cpuMillis, memoryBytes });
       if (!this.#pending) for (const tracked of wants) tracked.allocated = tracked.spec.resources ?? {};
     }

@@ -97,7 +97,7 @@ export async function pullAndStartContainer(
       memoryBytes: kubelet.config.memoryBytes,
       defaults: kubelet.config.containers,
       cover: (mounts) =>
-        kubelet.engine.containers === 'hostProcess' ? Promise.resolve(mounts) : kubelet.folders.cover(mounts),
+        kubelet.engine.containers === 'hostProcess' ? Promise.resolve(mounts) : kubelet.hostPaths.cover(mounts),
       readFile: (file) => kubelet.volumes.readFile(file),
       grant: async () => await kubelet.devicePlugins?.grant(options.pod, spec),
     });

@@ -64,7 +64,7 @@ export interface PodStatusInputs {
   initialized: boolean;
   resize: PodResizeView;
   /** The reason why the node has terminated the Pod early. */
-  ending: PodTerminationReason | undefined;
+  terminationReason: PodTerminationReason | undefined;
   /** True if the node is shutting down, so that the Pod must get no more traffic. */
   isWithdrawn?: boolean;
   /** True while its containers are frozen (src/volumes/fencing/pod-lease.ts). */
@@ -210,8 +210,15 @@ function conditionsOf(view: PodStatusInputs, phase: string): Wanted[] {
     { type: 'ContainersReady', holds: allReady, ...(allReady ? {} : notReady) },
     { type: 'PodScheduled', holds: true },
     ...resizeConditions(view.resize),
-    ...(view.ending?.isDisruption
-      ? [{ type: 'DisruptionTarget', holds: true, reason: 'TerminationByKubelet', message: view.ending.message }]
+    ...(view.terminationReason?.isDisruption
+      ? [
+          {
+            type: 'DisruptionTarget',
+            holds: true,
+            reason: 'TerminationByKubelet',
+            message: view.terminationReason.message,
+          },
+        ]
       : []),
   ];
 }
@@ -298,8 +305,8 @@ export function buildPodStatus(view: PodStatusInputs, scheme: string): PodStatus
     ...(generation === undefined ? {} : { observedGeneration: generation }),
     phase,
     conditions: mergeConditions(before.conditions ?? [], conditionsOf(view, phase), view),
-    ...(phase === 'Failed' && view.ending
-      ? reasonAndMessage(view.ending)
+    ...(phase === 'Failed' && view.terminationReason
+      ? reasonAndMessage(view.terminationReason)
       : {
           ...(before.message === undefined ? {} : { message: before.message }),
           ...(before.reason === undefined ? {} : { reason: before.reason }),
@@ -310,8 +317,8 @@ export function buildPodStatus(view: PodStatusInputs, scheme: string): PodStatus
       ? {}
       : { podIP: view.podIp, podIPs: [view.podIp, view.secondIp ?? []].flat().map((ip) => ({ ip })) }),
     startTime: before.startTime ?? formatTime(view.nowMs),
-    ...(init.length > 0 && !view.ending?.isRejection ? { initContainerStatuses: init } : {}),
-    ...(view.ending?.isRejection
+    ...(init.length > 0 && !view.terminationReason?.isRejection ? { initContainerStatuses: init } : {}),
+    ...(view.terminationReason?.isRejection
       ? {}
       : { containerStatuses: view.containers.filter((c) => !c.isInit && !c.isEphemeral).map(statusOf) }),
     ...(ephemeral.length > 0 ? { ephemeralContainerStatuses: ephemeral } : {}),

@@ -68,7 +68,7 @@ export type ContainerRole = 'init' | 'main' | 'ephemeral';
 export interface ContainerTrackingInput {
   pod: Pod;
   sandboxId: string | undefined;
-  seen: ContainerRuntimeListing;
+  listing: ContainerRuntimeListing;
   stops: Pick<ContainerStopRecord, 'of'>;
 }
 
@@ -91,10 +91,10 @@ export function stopTrackingContainer({ timer, stop, prober }: TrackedContainer)
 
 /** Derives a container's tracked state from the runtime and from its status in the API. */
 export function trackContainer(spec: Container, role: ContainerRole, from: ContainerTrackingInput): TrackedContainer {
-  const { pod, seen } = from;
+  const { pod, listing } = from;
   const isInit = role === 'init';
   const isEphemeral = role === 'ephemeral';
-  const own = seen.containers
+  const own = listing.containers
     .filter((state) => state.name === spec.name)
     // A container that cannot be inspected right now still exists and must not run twice, so it counts as running until
     // a later check.
@@ -157,7 +157,7 @@ export function trackContainer(spec: Container, role: ContainerRole, from: Conta
     stop: undefined,
     dismiss: undefined,
     probeGraceSeconds: current?.state === 'running' ? stop?.graceSeconds : undefined,
-    knownAtMs: seen.takenAtMs,
+    knownAtMs: listing.takenAtMs,
     leftover: undefined,
   };
   // The restart count continues from the old sandbox, or from the status in the API.
@@ -169,10 +169,10 @@ export function trackContainer(spec: Container, role: ContainerRole, from: Conta
 }
 
 /** Whether a later container has already started in this sandbox, so that this init container is done. */
-function isPassed({ name }: Container, { pod, sandboxId, seen }: ContainerTrackingInput): boolean {
+function isPassed({ name }: Container, { pod, sandboxId, listing }: ContainerTrackingInput): boolean {
   const order = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])].map((one) => one.name);
   const later = order.slice(order.indexOf(name) + 1);
-  return seen.containers.some((state) => state.sandboxId === sandboxId && later.includes(state.name));
+  return listing.containers.some((state) => state.sandboxId === sandboxId && later.includes(state.name));
 }
 
 /**

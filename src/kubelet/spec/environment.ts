@@ -48,7 +48,7 @@ function valueOf(bytes: Uint8Array, source: string): Value {
 
 export interface EnvironmentSources {
   pod: Pod;
-  facts: DownwardApiValues;
+  downwardApi: DownwardApiValues;
   references: PodReferenceLookup;
   /** Reads a file in one of the Pod's volumes; undefined if it does not exist. */
   readFile: (volume: string, path: string) => Promise<Uint8Array | undefined>;
@@ -59,7 +59,7 @@ function missing(what: string): never {
 }
 
 /** The value of a Downward API field (KEP-24) from the Pod's own metadata, spec or status. */
-export function downwardApiField(pod: Pod, path: string, facts: DownwardApiValues): string {
+export function downwardApiField(pod: Pod, path: string, downwardApi: DownwardApiValues): string {
   const keyed = /^metadata\.(labels|annotations)\['(.+)'\]$/.exec(path);
   if (keyed) return pod.metadata[keyed[1] as 'labels' | 'annotations']?.[keyed[2] ?? ''] ?? '';
   switch (path) {
@@ -70,16 +70,16 @@ export function downwardApiField(pod: Pod, path: string, facts: DownwardApiValue
     case 'metadata.uid':
       return pod.metadata.uid ?? '';
     case 'spec.nodeName':
-      return facts.nodeName;
+      return downwardApi.nodeName;
     case 'spec.serviceAccountName':
       return pod.spec?.serviceAccountName ?? 'default';
     case 'status.hostIP':
     case 'status.hostIPs':
-      return facts.hostIp;
+      return downwardApi.hostIp;
     case 'status.podIP':
-      return facts.podIp ?? '';
+      return downwardApi.podIp ?? '';
     case 'status.podIPs':
-      return [facts.podIp ?? [], facts.secondIp ?? []].flat().join();
+      return [downwardApi.podIp ?? [], downwardApi.secondIp ?? []].flat().join();
     case 'metadata.labels':
       return mapLines(pod.metadata.labels);
     case 'metadata.annotations':
@@ -100,14 +100,14 @@ function mapLines(map: Record<string, string> | undefined): string {
 export function downwardApiResource(
   container: Container,
   { resource, divisor = '1' }: { resource: string; divisor?: string },
-  facts: DownwardApiValues,
+  downwardApi: DownwardApiValues,
 ): string {
   const [kind, ...rest] = resource.split('.');
   const name = rest.join('.');
   const source = kind === 'limits' ? container.resources?.limits : container.resources?.requests;
   const given = source?.[name] ?? '0';
   const isUnlimited = kind === 'limits' && quantityMilliValue(parseQuantity(given)) === 0;
-  const value = isUnlimited ? (facts.allocatable?.[name] ?? '0') : given;
+  const value = isUnlimited ? (downwardApi.allocatable?.[name] ?? '0') : given;
   const unit = divisor === '' || divisor === '0' ? '1' : divisor;
   return String(Math.ceil(quantityMilliValue(parseQuantity(value)) / quantityMilliValue(parseQuantity(unit))));
 }
@@ -119,14 +119,14 @@ export function findPodContainer({ spec }: Pod, name: string | undefined): Conta
 async function valueFrom(
   from: EnvVarSource,
   container: Container,
-  { pod, facts, references, readFile }: EnvironmentSources,
+  { pod, downwardApi, references, readFile }: EnvironmentSources,
 ): Promise<Value | undefined> {
-  if (from.fieldRef) return downwardApiField(pod, from.fieldRef.fieldPath, facts);
+  if (from.fieldRef) return downwardApiField(pod, from.fieldRef.fieldPath, downwardApi);
   if (from.resourceFieldRef)
     return downwardApiResource(
       findPodContainer(pod, from.resourceFieldRef.containerName) ?? container,
       from.resourceFieldRef,
-      facts,
+      downwardApi,
     );
   if (from.configMapKeyRef) {
     const { name = '', key, optional } = from.configMapKeyRef;

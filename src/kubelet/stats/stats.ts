@@ -18,7 +18,7 @@ export interface NodeStatsOptions {
   nodeName: string;
   startedAtMs: number;
   machine: NodeStats['machine'];
-  room: (() => Promise<HostFreeResources>) | undefined;
+  measureFreeResources: (() => Promise<HostFreeResources>) | undefined;
 }
 
 export async function collectNodeStats(
@@ -41,7 +41,7 @@ export async function collectNodeStats(
     }),
   );
   // Values that could not be measured are omitted.
-  const room = await options.room?.().catch(() => undefined);
+  const free = await options.measureFreeResources?.().catch(() => undefined);
   return {
     nodeName,
     machine,
@@ -49,8 +49,8 @@ export async function collectNodeStats(
     report,
     atMs: Math.round(sample.wallMs),
     own: sample.own,
-    disk: room?.disk,
-    imageDisk: room?.imageDisk,
+    disk: free?.disk,
+    imageDisk: free?.imageDisk,
     network: await traffic('self'),
     pods: pods.filter(({ containers }) => containers.length > 0),
   };

@@ -231,7 +231,7 @@ const codeOf = (message: Uint8Array): number => (message[3] ?? 0) & 15;
 const isCut = (message: Uint8Array): boolean => ((message[2] ?? 0) & 2) !== 0;
 
 interface Way {
-  way: DatagramTransport;
+  transport: DatagramTransport;
   /** The EDNS options; undefined sends the question without EDNS. */
   edns: { dnssec: boolean } | undefined;
 }
@@ -251,7 +251,7 @@ function createResolver(options: {
   const { datagrams, clock, random, log, spoken } = options;
   const memories = new BoundedCache<string, Memory>({ bytesMax: MIB / 4 });
 
-  async function send(target: DatagramTarget, question: Question, { way, edns }: Way): Promise<Uint8Array> {
+  async function send(target: DatagramTarget, question: Question, { transport, edns }: Way): Promise<Uint8Array> {
     const id = random.below(65_536);
     const name = mixCases(question.name, random);
     const message = encode({
@@ -264,7 +264,7 @@ function createResolver(options: {
     spoken.add(name);
     try {
       const accept = (reply: Uint8Array): boolean => isReplyTo(reply, { id, question });
-      return unmixed(await datagrams.ask({ target, way, message, accept, timeoutMs: ATTEMPT_MS }), name);
+      return unmixed(await datagrams.ask({ target, transport, message, accept, timeoutMs: ATTEMPT_MS }), name);
     } finally {
       spoken.delete(name);
     }
@@ -275,10 +275,10 @@ function createResolver(options: {
    * over TCP, the truncated reply is returned.
    */
   async function exchange(target: DatagramTarget, question: Question, edns: Way['edns']): Promise<Uint8Array> {
-    const reply = await send(target, question, { way: 'udp', edns });
+    const reply = await send(target, question, { transport: 'udp', edns });
     if (!isCut(reply)) return reply;
     try {
-      return await send(target, question, { way: 'tcp', edns });
+      return await send(target, question, { transport: 'tcp', edns });
     } catch (error) {
       if (((reply[6] ?? 0) << 8) + (reply[7] ?? 0) === 0) throw error;
       log.debug('an upstream DNS response was truncated, and the retry over TCP failed', {

@@ -32,7 +32,10 @@ export interface DnsQuery {
 /** How to respond to a malformed query: with an error code, or not at all (undefined). */
 export type MalformedQueryResponse = { refuse: number; id: number; questionBytes: Uint8Array } | undefined;
 
-export function parseDnsQuery(message: Uint8Array, way: 'udp' | 'tcp'): DnsQuery | { junk: MalformedQueryResponse } {
+export function parseDnsQuery(
+  message: Uint8Array,
+  transport: 'udp' | 'tcp',
+): DnsQuery | { junk: MalformedQueryResponse } {
   const bytes = Buffer.from(message.buffer, message.byteOffset, message.length);
   // Never reply to a response, or two servers could answer each other forever.
   if (bytes.length < HEADER_BYTES || (bytes.readUInt16BE(2) & FLAG.response) !== 0) return { junk: undefined };
@@ -69,7 +72,7 @@ export function parseDnsQuery(message: Uint8Array, way: 'udp' | 'tcp'): DnsQuery
       questionBytes,
       recursionDesired: (flags & FLAG.desired) !== 0,
       edns: edns && { dnssec: edns.flag_do },
-      bytesMax: way === 'tcp' ? TCP_BYTES_MAX : udpBytes,
+      bytesMax: transport === 'tcp' ? TCP_BYTES_MAX : udpBytes,
     };
   } catch {
     return refuse(DNS_RCODE.FORMERR); // The packet has lengths that exceed it, or a loop of compression pointers.

@@ -18,8 +18,8 @@ const PATIENCE_MS = 300;
 async function clusterAt(datagrams: Datagrams, target: DatagramTarget, zone: string): Promise<string | undefined> {
   const message = encode({ type: 'query', id: 1, questions: [{ type: 'TXT', name: clusterIdRecordName(zone) }] });
   try {
-    const way = 'udp';
-    const reply = await datagrams.ask({ target, way, message, accept: () => true, timeoutMs: PATIENCE_MS });
+    const transport = 'udp';
+    const reply = await datagrams.ask({ target, transport, message, accept: () => true, timeoutMs: PATIENCE_MS });
     const [answer] = decode(Buffer.from(reply)).answers ?? [];
     return answer?.type === 'TXT' ? [answer.data].flat().join('') : undefined;
   } catch (error) {

@@ -27,9 +27,9 @@ interface Known {
 
 interface Replies {
   /** Finds a cached reply. Each transport has its own cache, because TCP replies may be longer. */
-  find(way: DatagramTransport, question: Uint8Array): Known | undefined;
+  find(transport: DatagramTransport, question: Uint8Array): Known | undefined;
   /** Stores an entry, copying all its bytes. */
-  keep(way: DatagramTransport, known: Known): void;
+  keep(transport: DatagramTransport, known: Known): void;
   clear(): void;
 }
 
@@ -41,15 +41,15 @@ export function createDnsReplyCache(bytesMax = BYTES_MAX): Replies {
   };
 
   return {
-    find(way, question) {
+    find(transport, question) {
       if (question.length > QUESTION_BYTES_MAX) return undefined;
-      const known = kept[way].get(numberOf(question));
+      const known = kept[transport].get(numberOf(question));
       return known && isSame(known.question, question) ? known : undefined;
     },
-    keep(way, known) {
+    keep(transport, known) {
       if (known.question.length > QUESTION_BYTES_MAX) return;
       const [question, ...replies] = inOnePiece([known.question, ...known.replies]);
-      kept[way].set(numberOf(question!), { ...known, question: question!, replies });
+      kept[transport].set(numberOf(question!), { ...known, question: question!, replies });
     },
     clear() {
       kept.udp.clear();

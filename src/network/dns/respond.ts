@@ -75,13 +75,13 @@ export function createDnsResponder(options: {
   }
 
   function handle(message: Uint8Array, client: DatagramClient, send: (reply: Uint8Array) => void): void {
-    const known = replies.find(client.way, message);
+    const known = replies.find(client.transport, message);
     if (known && (known.searchedBy === undefined || clientPod(client.address, known.searchedBy) === undefined)) {
       counts.cluster += 1;
       send(nextCachedDnsReply(known, message));
       return;
     }
-    const asked = parseDnsQuery(message, client.way);
+    const asked = parseDnsQuery(message, client.transport);
     if ('junk' in asked) {
       counts.refused += 1;
       if (asked.junk) send(encodeDnsRejection(asked.junk));
@@ -94,11 +94,11 @@ export function createDnsResponder(options: {
     }
     const searchedBy = found.code === 'NXDOMAIN' ? searchNamespaceOfQuery(asked.question, view.zone) : undefined;
     const response: DnsReply = { ...found, code: DNS_RCODE[found.code], authoritative: true };
-    const turns = inTurns(asked, response, client.way === 'udp' ? TURNS_MAX : 1);
+    const turns = inTurns(asked, response, client.transport === 'udp' ? TURNS_MAX : 1);
     const fresh = { question: message, replies: turns, turn: 0, searchedBy };
     const reply = nextCachedDnsReply(fresh, message);
     // Pod names are not cached, because Pods change too often to clear the whole cache each time.
-    if (!asked.question.name.toLowerCase().endsWith(`.pod.${view.zone}`)) replies.keep(client.way, fresh);
+    if (!asked.question.name.toLowerCase().endsWith(`.pod.${view.zone}`)) replies.keep(client.transport, fresh);
     const pod = clientPod(client.address, searchedBy);
     if (pod) {
       void resolveAndSend(asked, pod, send, () => reply);

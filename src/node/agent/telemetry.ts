@@ -64,8 +64,8 @@ export function createAgentTelemetry(
     async figures(known) {
       const { node, kubelet: places } = known as { node: number; kubelet: KnownMetricSeriesCounts };
       return {
-        node: metrics.figures(node),
-        kubelet: await kubelet.figures(places),
+        node: metrics.sampleSnapshot(node),
+        kubelet: await kubelet.metricsReporter(places),
         pages: {},
         role: 'agent',
         hostIp: kubeletSettings(options, own.identity, addresses).hostIp,

@@ -52,7 +52,7 @@ const NO_WRITES: Proposer = {
 
 export function createHelperProcessRegistry(
   options: RegistrySettings & {
-    ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'webKeys'>;
+    ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'jwtVerifier'>;
     keys: NodeKeys;
     reader: StoreReader;
     /**

@@ -58,7 +58,7 @@ const QUESTIONS_MAX = 2;
  * How long new reads wait for outstanding `confirm` requests. Without a leader a response takes seconds, and later
  * reads should not wait for the deadline of earlier ones.
  */
-const QUESTION_PATIENCE_MS = 50;
+const BATCH_TIMEOUT_MS = 50;
 const POLL_MS = 1000;
 const CONFIRM_MS = 10_000;
 /**
@@ -70,7 +70,7 @@ const COUNTERS_SESSION = 'feed-counters';
 const EVERY_KEY = { from: '', to: '\uffff' };
 
 export interface WorkerStateFeed {
-  take(message: StateFeedFromWorker): void;
+  receive(message: StateFeedFromWorker): void;
   /** Sends changed counters now. Otherwise they are sent with the next events, or with the next confirmed read. */
   sendCounters(): void;
   stop(): void;
@@ -93,7 +93,7 @@ export function createWorkerStateFeed(options: {
   /** Nothing is sent after the feed has stopped, because the channel may belong to the next worker process by then. */
   const send = (message: StateFeedToWorker): void => (isOver ? undefined : options.send(message));
   let underWay = 0;
-  let goOn: (() => void) | undefined;
+  let resume: (() => void) | undefined;
   let watch: StoreWatch | undefined;
   let sequence = 0;
   let compacted = 0;
@@ -111,23 +111,23 @@ export function createWorkerStateFeed(options: {
     changedCounters.clear();
   }
 
-  async function give(message: StateFeedToWorker): Promise<void> {
+  async function sendWithFlowControl(message: StateFeedToWorker): Promise<void> {
     send(message);
     underWay += 1;
-    if (underWay >= UNDER_WAY_MAX) await new Promise<void>((resolve) => (goOn = resolve));
+    if (underWay >= UNDER_WAY_MAX) await new Promise<void>((resolve) => (resume = resolve));
   }
 
   const watchAfter = (afterRevision: number): StoreWatch =>
     store.watch({ ...EVERY_KEY, afterRevision, queueBytesMax: QUEUE_BYTES_MAX });
 
-  async function giveSnapshot(): Promise<number> {
+  async function sendSnapshot(): Promise<number> {
     const snapshot = store.snapshot();
     const { revision } = snapshot;
     compacted = store.compactedRevision;
     // The watch begins now, so that a compaction while the snapshot is sent does not drop the events that follow it.
     watch = watchAfter(revision);
     for (const bytes of snapshot.chunks()) {
-      await give({ type: 'snapshot', bytes });
+      await sendWithFlowControl({ type: 'snapshot', bytes });
       // Yield to the event loop, since each part takes a few milliseconds of work.
       await new Promise<void>((resolve) => clock.soon(resolve));
       if (isOver) snapshot.release();
@@ -138,25 +138,25 @@ export function createWorkerStateFeed(options: {
     return revision;
   }
 
-  async function giveEvents(events: readonly StoreEvent[]): Promise<void> {
+  async function sendEvents(events: readonly StoreEvent[]): Promise<void> {
     for (let at = 0; at < events.length; at += EVENTS_MAX) {
       const lot = events.slice(at, at + EVENTS_MAX);
       sequence += 1;
       const items = [{ session: SESSION, sequence, transactions: lot.map(transactionOf) }];
       const command = encodeStoreCommand({ version: 1, type: 'batch', items });
       sendCounters();
-      await give({ type: 'events', command, revision: lot.at(-1)!.revision });
+      await sendWithFlowControl({ type: 'events', command, revision: lot.at(-1)!.revision });
     }
   }
 
   async function run(): Promise<void> {
-    sentRevision = await giveSnapshot();
+    sentRevision = await sendSnapshot();
     while (!isOver) {
       watch ??= watchAfter(sentRevision);
       try {
         const events = await watch.next();
         if (events === undefined) return;
-        await giveEvents(events);
+        await sendEvents(events);
         sentRevision = events.at(-1)!.revision;
       } catch (error) {
         if (!isKontikiError(error, 'STORE_WATCH_OVERFLOW')) throw error;
@@ -193,7 +193,7 @@ export function createWorkerStateFeed(options: {
     loop.stop();
     unwatchCounters();
     watch?.cancel();
-    goOn?.();
+    resume?.();
   }
   run().then(
     () => undefined,
@@ -204,11 +204,11 @@ export function createWorkerStateFeed(options: {
   );
   loop.start(0);
   return {
-    take(message) {
+    receive(message) {
       if (message.type === 'confirm') return void confirm(message.id);
       underWay -= message.count;
-      const next = goOn;
-      goOn = undefined;
+      const next = resume;
+      resume = undefined;
       next?.();
     },
     sendCounters,
@@ -239,7 +239,7 @@ export class WorkerStoreReader implements StoreReader {
   readonly #send: (message: StateFeedFromWorker) => void;
   readonly #store = createStore();
   #snapshot: StoreSnapshotReader | undefined = new StoreSnapshotReader();
-  #taken = 0;
+  #received = 0;
   #counterChanges = 0;
   #contact: { atMs: number; ageMs: number } | undefined;
   outage: string | undefined;
@@ -248,7 +248,7 @@ export class WorkerStoreReader implements StoreReader {
   /** The outstanding `confirm` requests, each of which is answered with a revision. */
   readonly #asked = new PendingCalls<number>();
   #isAskDue = false;
-  #patience: Timer | undefined;
+  #batchTimer: Timer | undefined;
   #waiting: Waiting[] = [];
   readonly #ready = Promise.withResolvers<void>();
 
@@ -262,11 +262,11 @@ export class WorkerStoreReader implements StoreReader {
     return this.#ready.promise;
   }
 
-  take(message: StateFeedToWorker): void {
+  receive(message: StateFeedToWorker): void {
     switch (message.type) {
       case 'snapshot':
         this.#snapshot!.push(message.bytes);
-        return this.#took();
+        return this.#acknowledge();
       case 'snapshotEnd':
         this.#store.install(this.#snapshot!);
         this.#snapshot = undefined;
@@ -282,7 +282,7 @@ export class WorkerStoreReader implements StoreReader {
           this.#store.revision,
           message.revision,
         );
-        this.#took();
+        this.#acknowledge();
         return this.#applied();
       case 'counters':
         return this.#setCounters(message.values);
@@ -302,9 +302,9 @@ export class WorkerStoreReader implements StoreReader {
     }
   }
 
-  #took(): void {
-    this.#taken += 1;
-    if (this.#taken % REPORTED_AT_ONCE === 0) this.#send({ type: 'took', count: REPORTED_AT_ONCE });
+  #acknowledge(): void {
+    this.#received += 1;
+    if (this.#received % REPORTED_AT_ONCE === 0) this.#send({ type: 'took', count: REPORTED_AT_ONCE });
   }
 
   local(): StoreView {
@@ -339,13 +339,13 @@ export class WorkerStoreReader implements StoreReader {
     if (this.#asked.size < QUESTIONS_MAX) {
       this.#isAskDue = true;
       this.#clock.endOfTurn(() => this.#ask());
-    } else this.#patience ??= this.#clock.after(QUESTION_PATIENCE_MS, () => this.#ask());
+    } else this.#batchTimer ??= this.#clock.after(BATCH_TIMEOUT_MS, () => this.#ask());
   }
 
   #ask(): void {
     this.#isAskDue = false;
-    this.#patience?.cancel();
-    this.#patience = undefined;
+    this.#batchTimer?.cancel();
+    this.#batchTimer = undefined;
     if (this.#unasked.length === 0) return;
     const readers = this.#unasked;
     this.#unasked = [];

@@ -71,7 +71,7 @@ export interface ApiWorker {
 }
 
 export function createApiWorker(options: {
-  ports: Pick<Ports, 'clock' | 'random' | 'crypto' | 'http' | 'webKeys'>;
+  ports: Pick<Ports, 'clock' | 'random' | 'crypto' | 'http' | 'jwtVerifier'>;
   passage: HelperRequestForwarder;
   send: (message: FromApiWorker) => void;
   failed: (error: unknown) => void;
@@ -97,7 +97,7 @@ export function createApiWorker(options: {
             send({ type: 'ready' });
           })
           .catch(options.failed);
-      } else reader.take(message);
+      } else reader.receive(message);
     },
     stop: async () => await serving?.stop(),
   };
@@ -133,8 +133,8 @@ async function serve(
         }),
     },
     access: {
-      isWithdrawn: (fingerprint) => records.access.isWithdrawn(fingerprint),
-      withdrawn: () => records.access.withdrawn(),
+      isWithdrawn: (fingerprint) => records.clientCertificates.isWithdrawn(fingerprint),
+      withdrawn: () => records.clientCertificates.withdrawn(),
       used: (fingerprint, { name, expiresMs }) => {
         send({ type: 'used', fingerprint, client: { name, ...(expiresMs === undefined ? {} : { expiresMs }) } });
         return Promise.resolve();
@@ -173,7 +173,7 @@ async function serve(
     pauseMs: POLL_MS,
     run() {
       access.enforce();
-      send({ type: 'counted', counted: metrics.counted() });
+      send({ type: 'counted', counted: metrics.seriesDeltas() });
     },
   });
   loop.start();

@@ -181,7 +181,7 @@ export function createApiWorkers(context: ServerContext, { auditLog }: { auditLo
         auditLog?.write(message.line);
         return;
       case 'used':
-        records.access.used(message.fingerprint, message.client, clock.wallMs()).catch((error: unknown) => {
+        records.clientCertificates.used(message.fingerprint, message.client, clock.wallMs()).catch((error: unknown) => {
           log.debug('failed to save the last-used time of a kubeconfig', {
             name: message.client.name,
             error: errorMessageOf(error),
@@ -193,7 +193,7 @@ export function createApiWorkers(context: ServerContext, { auditLog }: { auditLo
         for (const one of message.counted) if (one.type === 'gauge') keepGauge(worker, one);
         return;
       default:
-        worker.feed?.take(message);
+        worker.feed?.receive(message);
     }
   }
 

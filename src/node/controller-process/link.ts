@@ -217,7 +217,7 @@ export function createControllerProcessLink(
     else if (message.type === 'ready') {
       session.state = 'ready';
       changed();
-    } else session.feed?.take(message);
+    } else session.feed?.receive(message);
   }
 
   function addCounted({ gauges }: Session, counted: readonly MetricSeriesDelta[]): void {

@@ -32,7 +32,7 @@ import {
 const CATCH_UP_MS = 60_000;
 
 interface ProcessOptions {
-  ports: Pick<Ports, 'clock' | 'random' | 'crypto' | 'http' | 'webKeys' | 'policies'>;
+  ports: Pick<Ports, 'clock' | 'random' | 'crypto' | 'http' | 'jwtVerifier' | 'policies'>;
   send: (message: FromControllerProcess) => void;
   /** Called on a fatal error, after which the process must exit. */
   failed: (error: unknown) => void;
@@ -61,7 +61,7 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
     pauseMs: CONTROLLER_REPORT_INTERVAL_MS,
     run() {
       metrics.collect();
-      send({ type: 'counted', counted: metrics.counted() });
+      send({ type: 'counted', counted: metrics.seriesDeltas() });
     },
   });
 
@@ -88,7 +88,7 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
       else if (message.type === 'keys') {
         Object.assign(keys!, message.keys);
         manager?.setRootCa(message.keys.trust.serving);
-      } else reader.take(message);
+      } else reader.receive(message);
     },
     stop() {
       reports.stop();

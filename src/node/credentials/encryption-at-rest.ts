@@ -25,7 +25,7 @@ export interface EncryptionAtRestWorker {
 }
 
 export function createEncryptionAtRestWorker(options: {
-  sealing: Pick<EncryptionAtRest, 'keeper' | 'cleanIndex'>;
+  sealing: Pick<EncryptionAtRest, 'reconciler' | 'cleanIndex'>;
   replica: Replica;
   disk: Disk;
   clock: Clock;
@@ -65,15 +65,15 @@ export function createEncryptionAtRestWorker(options: {
   return {
     start() {
       unsubscribe = replica.members.onLeadership((term) => {
-        if (term === undefined) sealing.keeper.stop();
-        else sealing.keeper.start(term);
+        if (term === undefined) sealing.reconciler.stop();
+        else sealing.reconciler.start(term);
       });
       loop.start();
     },
     stop() {
       loop.stop();
       unsubscribe?.();
-      sealing.keeper.stop();
+      sealing.reconciler.stop();
     },
   };
 }

@@ -40,7 +40,7 @@ export function createSideChannel({ ports, peers, clusterId, members }: SideChan
   function adopt(link: TransportLink, onDialedClose?: () => void): PeerLink {
     const from = link.peer.commonName;
     // Agents and removed members have certificates of the same authority.
-    const refusal = (): string | undefined =>
+    const checkAdmission = (): string | undefined =>
       !isAgentLink(link) && findCurrentMember(members(), from) === from
         ? undefined
         : `${from} is no server of this cluster`;
@@ -49,10 +49,10 @@ export function createSideChannel({ ports, peers, clusterId, members }: SideChan
       clock,
       log,
       hello,
-      admit: (other) => admitPeer(link, other, { own: hello, refusal, isDialed: onDialedClose !== undefined }),
+      admit: (other) => admitPeer(link, other, { own: hello, checkAdmission, isDialed: onDialedClose !== undefined }),
       onMessage: () => undefined,
       async onRequest(method, payload) {
-        const handle = refusal() === undefined ? handlers.get(method) : undefined;
+        const handle = checkAdmission() === undefined ? handlers.get(method) : undefined;
         if (handle === undefined)
           throw new KontikiError('WIRE_NO_METHOD', `${peers.self} does not serve ${method} now`, 'later');
         return await handle(from, payload);

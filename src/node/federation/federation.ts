@@ -52,7 +52,7 @@ export type WithFederation<T> = T & { federation: NodeFederation };
 
 export class NodeFederation {
   /** Links from other clusters arrive at the nodes' peer port. */
-  readonly guests: SharedPortServers = {
+  readonly sharedPortServers: SharedPortServers = {
     suffix: FEDERATION_SNI_SUFFIX,
     identityFor: async (serverName) => await (await this.#coordinator())?.identityFor(serverName),
     accept: (link, kind, serverName) => {

@@ -53,7 +53,10 @@ export async function openNodeLinks(
     version: string;
     /** Called before the first link is opened. */
     prepare?: (own: NodeIdentity) => Promise<void>;
-  } & Pick<WireOptions, 'refusal' | 'acceptsCluster' | 'onAdmitted' | 'isWithdrawn' | 'guests' | 'dialTimeoutMs'>,
+  } & Pick<
+    WireOptions,
+    'checkAdmission' | 'acceptsCluster' | 'onAdmitted' | 'isWithdrawn' | 'sharedPortServers' | 'dialTimeoutMs'
+  >,
 ): Promise<NodeIdentityAndLinks> {
   const { ports, config } = options;
   await checkDirectoryUsable(ports.disk);

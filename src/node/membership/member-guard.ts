@@ -100,7 +100,7 @@ export function createPeerAdmissionGuard(options: {
       if (!isAgent || records?.localFormer().includes(clusterId) !== true) return false;
       return records.localAgents().some(({ member }) => member === name);
     },
-    isWithdrawn: (fingerprint) => known()?.records.access.isWithdrawn(fingerprint) === true,
+    isWithdrawn: (fingerprint) => known()?.records.clientCertificates.isWithdrawn(fingerprint) === true,
     admitted: (name, { boots, incarnation }) => void meetings.set(name, { boots, run: incarnation }),
     watch(wire) {
       // The disconnect reason is checked, because a removed node may never apply the log entry that removes it.

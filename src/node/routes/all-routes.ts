@@ -312,7 +312,7 @@ function dashboardOf(
       http: ports.http,
       clock,
       random,
-      judge: registry.judgeToken,
+      authenticateToken: registry.authenticateToken,
       login: (identity, untilMs) => sessions.loginOf(identity, untilMs),
     }),
     objects,
@@ -361,7 +361,7 @@ function dashboardOf(
     moments: () =>
       listRecentRevisions({
         clock,
-        moments: () => replica.moments(),
+        moments: () => replica.revisionTimes(),
         compactedRevision: () => replica.store.compactedRevision,
       }),
   });

@@ -52,7 +52,7 @@ export function createCertificateRoutes(options: {
   }
 
   async function withdraw(encoded: string): Promise<unknown> {
-    const withdrawn = await records.access.withdraw(decoded(encoded), clock.wallMs());
+    const withdrawn = await records.clientCertificates.withdraw(decoded(encoded), clock.wallMs());
     await rights.revoke(withdrawn);
     return { withdrawn };
   }
@@ -64,7 +64,9 @@ export function createCertificateRoutes(options: {
       'administrator',
       async ({ request }) => await act(await readJsonRequestBody(request)),
     ),
-    defineClusterRoute('GET access', 'administrator', async () => ({ access: await records.access.list() })),
+    defineClusterRoute('GET access', 'administrator', async () => ({
+      access: await records.clientCertificates.list(),
+    })),
     defineClusterRoute(
       'POST access',
       'administrator',

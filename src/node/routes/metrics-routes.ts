@@ -63,7 +63,7 @@ export function createMetricsRoutes({
     const question = { identity, verb: 'get', resource: POD_METRICS, namespace: undefined, name: undefined };
     return await withWebhookAuthorization(registry, () => registry.requireAllowed(question)).then(
       () => ({ namespace }),
-      () => ({ namespace, sinceMs: registry.lifeOf(namespace).ownSinceMs }),
+      () => ({ namespace, sinceMs: registry.incarnationOf(namespace).ownSinceMs }),
     );
   }
 

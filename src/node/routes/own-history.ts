@@ -25,16 +25,16 @@ export const ALL_NAMESPACE_INCARNATIONS: NamespaceIncarnationFilter = {
 
 /** Creates the filter for the given namespaces. `client` must be allowed to read all Pods. */
 export function createNamespaceIncarnationFilter(
-  registry: Pick<Registry, 'lifeOf'>,
+  registry: Pick<Registry, 'incarnationOf'>,
   client: Client,
   namespaces: readonly string[],
 ): NamespaceIncarnationFilter {
-  const lives = new Map(namespaces.map((name) => [name, registry.lifeOf(name)]));
+  const incarnations = new Map(namespaces.map((name) => [name, registry.incarnationOf(name)]));
 
   /** A namespace may be deleted and recreated while its logs are being followed. */
-  const lifeOf = (namespace: string) => {
-    const life = lives.get(namespace);
-    return life?.revision === registry.lifeOf(namespace).revision ? life : undefined;
+  const incarnationOf = (namespace: string) => {
+    const incarnation = incarnations.get(namespace);
+    return incarnation?.revision === registry.incarnationOf(namespace).revision ? incarnation : undefined;
   };
 
   async function isPresent({ namespace, pod, podUid }: LoggedContainerRun): Promise<boolean> {
@@ -50,12 +50,12 @@ export function createNamespaceIncarnationFilter(
 
   /** Within the second in which the namespace was created, only the Pod's uid shows which namespace a line belongs to. */
   async function beginningOf(run: LoggedContainerRun, firstUs: number): Promise<number> {
-    const sinceUs = (lifeOf(run.namespace)?.ownSinceMs ?? Infinity) * 1000;
+    const sinceUs = (incarnationOf(run.namespace)?.ownSinceMs ?? Infinity) * 1000;
     return firstUs < sinceUs && sinceUs < Infinity && (await isPresent(run)) ? 0 : sinceUs;
   }
 
   return {
-    sinceUs: [...lives.values()].reduce(
+    sinceUs: [...incarnations.values()].reduce(
       (least, { createdMs }) => Math.min(least, createdMs * 1000),
       Number.MAX_SAFE_INTEGER,
     ),
@@ -75,6 +75,6 @@ export function createNamespaceIncarnationFilter(
         ),
       };
     },
-    has: ({ namespace, beganUs }) => beganUs >= (lifeOf(namespace)?.ownSinceMs ?? Infinity) * 1000,
+    has: ({ namespace, beganUs }) => beganUs >= (incarnationOf(namespace)?.ownSinceMs ?? Infinity) * 1000,
   };
 }

@@ -14,7 +14,7 @@ import { defineClusterRoute, readJsonRequestBody } from './cluster-route.ts';
 const ACTIONS = ['rotate', 'purge', 'on', 'off', 'include', 'exclude', 'remove'];
 
 export function createSecretsRoutes(options: {
-  sealing: Pick<EncryptionAtRest, 'orders'>;
+  sealing: Pick<EncryptionAtRest, 'admin'>;
   kinds: Registry['kinds'];
   clusterId: string;
   /** Returns the key that decrypts a backup taken now, in hex. */
@@ -22,10 +22,10 @@ export function createSecretsRoutes(options: {
 }): NodeHttpRoute[] {
   const { sealing, kinds, clusterId, clusterKey } = options;
   return [
-    defineClusterRoute('GET secrets', 'administrator', () => sealing.orders.report()),
+    defineClusterRoute('GET secrets', 'administrator', () => sealing.admin.report()),
     defineClusterRoute('GET secrets/key', 'administrator', () => ({ clusterId, clusterKey: clusterKey() })),
     defineClusterRoute('POST secrets', 'administrator', async ({ request }) => ({
-      message: await sealing.orders.give(orderOf(await readJsonRequestBody(request), kinds)),
+      message: await sealing.admin.submit(orderOf(await readJsonRequestBody(request), kinds)),
     })),
   ];
 }

@@ -44,10 +44,10 @@ export function kubeletSettings(
       machineId: '',
       bootId: '',
     },
-    room: host.room,
+    measureFreeResources: host.measureFreeResources,
     podsCgroup: host.podsCgroup,
     staticPods: host.staticPods,
-    logins: host.logins,
+    lookUpCredentials: host.lookUpCredentials,
     ownUsage: host.usage?.bind(undefined, { isAlone: config.hostShare.count === 1 }),
   };
 }

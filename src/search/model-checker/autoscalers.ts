@@ -107,12 +107,12 @@ export class StoryAutoscalers {
 
   #remember(draft: StateDraft, key: string, given: AutoscalerSync): void {
     const { faults, nowMs } = draft.history.facts;
-    const { status, memory } = given.decision;
+    const { status, history } = given.decision;
     // A window yields its highest or lowest recommendation, so only the last of equal ones matters.
-    const recommendations = memory.recommendations.filter(
+    const recommendations = history.recommendations.filter(
       (one, at, all) => all.findLastIndex(({ replicas }) => replicas === one.replicas) === at,
     );
-    const sync = { ...given, decision: { status, notes: [], memory: { ...memory, recommendations } } };
+    const sync = { ...given, decision: { status, events: [], history: { ...history, recommendations } } };
     const term = faults.leaderChanges;
     noteSync(draft, key, { sync, term });
     const autoscaler = this.#autoscalerOf(draft, key);
@@ -201,22 +201,22 @@ function noteSync(draft: StateDraft, key: string, sync: RememberedSync | undefin
 }
 
 /** Returns the recommendation that this sync has made. One without metrics makes none. */
-const recommendationOf = ({ decision: { status, memory } }: AutoscalerSync) =>
-  findCondition(status.conditions, 'ScalingActive')?.status === 'True' ? memory.recommendations.at(-1) : undefined;
+const recommendationOf = ({ decision: { status, history } }: AutoscalerSync) =>
+  findCondition(status.conditions, 'ScalingActive')?.status === 'True' ? history.recommendations.at(-1) : undefined;
 
 /** Returns the last of the syncs that were skipped until this monotonic time. */
 function afterSkippedSyncs({ sync, steady }: RememberedSync, nowMs: number): AutoscalerSync {
   if (steady === undefined) return sync;
   const passedMs = Math.min(nowMs, (steady.untilMs ?? Infinity) - 1) - sync.atMs;
   const skippedMs = passedMs - (passedMs % AUTOSCALER_SYNC_PERIOD_MS);
-  const { memory } = sync.decision;
-  const recommendations = memory.recommendations.map((one) =>
+  const { history } = sync.decision;
+  const recommendations = history.recommendations.map((one) =>
     one === recommendationOf(sync) ? { ...one, atMs: one.atMs + skippedMs } : one,
   );
   return {
     ...sync,
     atMs: sync.atMs + skippedMs,
-    decision: { ...sync.decision, memory: { ...memory, recommendations } },
+    decision: { ...sync.decision, history: { ...history, recommendations } },
   };
 }
 
@@ -224,7 +224,7 @@ function afterSkippedSyncs({ sync, steady }: RememberedSync, nowMs: number): Aut
 function firstDifferentSyncMs({ spec }: HorizontalPodAutoscaler, sync: AutoscalerSync): number {
   const wanted = recommendationOf(sync)?.replicas;
   if (wanted === undefined) return Infinity;
-  const { recommendations, changes } = sync.decision.memory;
+  const { recommendations, changes } = sync.decision.history;
   const { scaleUp, scaleDown } = spec?.behavior ?? {};
   const windows = stabilizationWindowsOf(spec?.behavior);
   const policies = [...(scaleUp?.policies ?? []), ...(scaleDown?.policies ?? [])];

@@ -245,7 +245,7 @@ export class StoryControllers {
           const ownMs = Date.parse(taint.timeAdded ?? '') || STORY_EPOCH_MS;
           return sinceMs(facts.taintedAtMs[keyOfNodeTaint(name, taint)] ?? ownMs, facts);
         }),
-      turnOf: () => ({ isAloneSilent: false, waitMs: 0 }),
+      evictionSlotOf: () => ({ isAloneSilent: false, waitMs: 0 }),
       reset: ignore,
       forget: ignore,
       heardFrom: ignore,

@@ -58,7 +58,7 @@ export function pretendPod(pod: Pod, facts: PretendedPodFacts): { status: PodSta
     hasSandbox: true,
     initialized: true,
     resize: {},
-    ending: undefined,
+    terminationReason: undefined,
     nowMs,
   };
   return {

@@ -80,10 +80,10 @@ export class StoryScheduler {
     const placed = pods.filter((one) => one.spec?.nodeName !== undefined && !isPodTerminal(one));
     const snapshot = this.#snapshotOf(state, placed, pods);
     const info = buildPodInfo(withoutEphemeralVolumes(pod));
-    const { unfit } = findBestNode(info, snapshot, profile);
-    if (unfit !== undefined) {
-      if (unfit.obstacle === undefined) this.#refusePreemption(pod, placed);
-      return { nodes: [], why: formatFitError(unfit).replace(/\.$/, '') };
+    const { diagnosis } = findBestNode(info, snapshot, profile);
+    if (diagnosis !== undefined) {
+      if (diagnosis.obstacle === undefined) this.#refusePreemption(pod, placed);
+      return { nodes: [], why: formatFitError(diagnosis).replace(/\.$/, '') };
     }
     const filters = prepareNodeFilters(info, snapshot, profile);
     const fits = snapshot.nodes.filter((node) => (filters.only?.includes(node.name) ?? true) && !filters.refuse(node));

@@ -59,9 +59,9 @@ function withAgent(identity: Identity, headers: HttpRequest['headers']): Identit
  */
 async function bearerOf(registry: Registry, { headers }: HttpRequest, authorization: string): Promise<Identity> {
   const [, token] = BEARER.exec(authorization) ?? [];
-  const judged = token === undefined ? undefined : await registry.judgeToken?.(token, []);
-  if (judged?.ok !== true) throw unauthorizedError();
-  return withAgent(judged.identity, headers);
+  const result = token === undefined ? undefined : await registry.authenticateToken?.(token, []);
+  if (result?.ok !== true) throw unauthorizedError();
+  return withAgent(result.identity, headers);
 }
 
 export function isImpersonating({ headers }: HttpRequest): boolean {

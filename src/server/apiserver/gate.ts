@@ -61,7 +61,7 @@ export function createApiRequestGate(options: ApiRequestGateOptions): ApiRequest
     options,
     fairness: createPriorityAndFairness({ clock, metrics }),
     largeWrites: new LargeWriteLimiter(clock),
-    turns: new FairEventLoopQueue(clock, RESUMED_PER_TURN_MAX),
+    eventLoopQueue: new FairEventLoopQueue(clock, RESUMED_PER_TURN_MAX),
     load: new RequestLoadTracker(clock),
     deadlines: new RequestDeadlines(clock, REQUEST_DEADLINE_MS),
     bodyReader: new BodyReader(),

@@ -70,7 +70,7 @@ export interface RegistryConfig {
   /** Defaults and exemptions of Pod Security admission. */
   podSecurity?: PodSecuritySettings;
   /** External authentication and authorization servers. */
-  outside?: ExternalAuthSettings;
+  externalAuth?: ExternalAuthSettings;
 }
 
 type Check<T> = (value: T) => unknown;

@@ -44,7 +44,7 @@ export interface RegistryPorts {
   /** Signs and verifies ServiceAccount tokens; absent if the server issues none. */
   tokens?: TokenKeys;
   /** Verifies tokens of an OpenID issuer. */
-  webKeys?: JwtSignatureVerifier | undefined;
+  jwtVerifier?: JwtSignatureVerifier | undefined;
   /** Calls webhooks. Without it, a write that needs a webhook is rejected. */
   http?: Pick<Http, 'fetch' | 'open'>;
   /** Measures nodes for metrics.k8s.io; without it there are no measurements. */
@@ -79,7 +79,7 @@ export interface RegistryPorts {
 export interface RegistryCore extends RegistryPorts {
   config: Required<RegistryConfig>;
   decoded: DecodedObjectCache;
-  lookups: StoredObjectCache;
+  objectCache: StoredObjectCache;
   /** The last new object of each kind, whose validation result is reused for objects from the same template. */
   validationCache: ValidationCache;
   bindings: FastPodBindingPlanner;
@@ -91,9 +91,9 @@ export interface RegistryCore extends RegistryPorts {
   webhookFailures: WebhookFailures;
   rbac: Rbac;
   /** Verifies bearer tokens; absent if no tokens are accepted. */
-  judgeToken?: TokenAuthenticator;
+  authenticateToken?: TokenAuthenticator;
   /** Shares event-loop turns fairly among all open watches. */
-  turns: EventLoopTurnQueue;
+  turnQueue: EventLoopTurnQueue;
   /** The audit annotations that authorization, webhooks and policies add to one request, keyed by `name/key`. */
   annotations?: Record<string, string>;
   /** Measures how long one request has waited for other servers, such as webhooks. */
@@ -113,7 +113,16 @@ export type WebhookContext = RegistryCoreSubset<'clock' | 'http' | 'random' | 'w
 /** The dependencies of admission: its plugins, policies and webhooks. */
 export type AdmissionContext = WebhookContext &
   RegistryCoreSubset<
-    'clock' | 'config' | 'decoded' | 'kinds' | 'log' | 'lookups' | 'programs' | 'rbac' | 'tokens' | 'webhookFailures'
+    | 'clock'
+    | 'config'
+    | 'decoded'
+    | 'kinds'
+    | 'log'
+    | 'objectCache'
+    | 'programs'
+    | 'rbac'
+    | 'tokens'
+    | 'webhookFailures'
   > &
   RegistryCoreSubset<'cordonWarnings' | 'isFederated' | 'podCidrOf' | 'routingWarnings' | 'settingsChecks'>;
 

@@ -75,22 +75,22 @@ export interface Registry {
   /** The bytes that the objects of a kind, or the named object, occupy in the store. */
   bytesOf(kind: ApiKind, place: { namespace?: string | undefined; name?: string | undefined }): number;
   /** Returns when the namespace with this name was created, according to the local state. */
-  lifeOf(namespace: string): NamespaceIncarnation;
+  incarnationOf(namespace: string): NamespaceIncarnation;
   readonly config: Required<RegistryConfig>;
   /** The quota keeper, which runs on the leader. */
   readonly quotas: QuotaStatusReconciler;
   /** The built-in kinds and the custom resources in the local state. */
   readonly kinds: ServedKinds;
   /** Finds the owner of a bearer token; absent where no tokens are accepted. */
-  readonly judgeToken: TokenAuthenticator | undefined;
+  readonly authenticateToken: TokenAuthenticator | undefined;
   readonly tokens: TokenKeys | undefined;
   /**
    * Ends a user's login or session on all nodes. Returns false if it had already ended.
    * @throws those of `Proposer.propose`.
    */
-  spendToken(person: DashboardUser): Promise<boolean>;
+  revokeToken(person: DashboardUser): Promise<boolean>;
   /** Ends all sessions that this user has now, on all nodes. @throws those of `Proposer.propose`. */
-  spendTokensOf(user: string): Promise<void>;
+  revokeTokensOf(user: string): Promise<void>;
   /** The authorization webhook, asked about requests that no local rule allows; undefined if none is configured. */
   readonly webhook: AuthorizationWebhook | undefined;
   /** The API groups that aggregated API servers serve. */
@@ -103,7 +103,7 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     serviceCidr: from.config.serviceCidr,
     mountsTokens: from.config.mountsTokens ?? from.tokens !== undefined,
     taintsReadyNodes: from.config.taintsReadyNodes ?? false,
-    outside: from.config.outside ?? {},
+    externalAuth: from.config.externalAuth ?? {},
     podSecurity: from.config.podSecurity ?? POD_SECURITY_DEFAULTS,
     secondServiceCidr: from.config.secondServiceCidr ?? '',
     nodePortRange: from.config.nodePortRange ?? NODE_PORT_RANGE_DEFAULT,
@@ -114,41 +114,41 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     `serviceCidr ${config.serviceCidr} is not an IPv4 range such as ${SERVICE_CIDR_DEFAULT}`,
   );
   const decoded = new DecodedObjectCache();
-  const outside = createExternalAuth(config.outside, { ...from, log: from.log.scope('registry') });
+  const externalAuth = createExternalAuth(config.externalAuth, { ...from, log: from.log.scope('registry') });
   const core: RegistryCore = {
     ...from,
     log: from.log.scope('registry'),
     config,
     decoded,
-    lookups: new StoredObjectCache(decoded),
+    objectCache: new StoredObjectCache(decoded),
     validationCache: new ValidationCache(),
     bindings: new FastPodBindingPlanner(),
     contention: new ContendedWriteQueue(),
     storeQuota: new StoreQuota(from),
     rbac: {
       ...createRbac(from.reader, decoded),
-      webhook: outside.access,
+      webhook: externalAuth.access,
       isRelated: createNodeRelationCheck(from.reader, decoded),
     },
     kinds: from.kinds ?? createServedKinds(from.reader),
     programs: new CelProgramCache(),
     webhookFailures: new WebhookFailures(from.log.scope('registry')),
-    turns: new EventLoopTurnQueue(from.clock, WATCHES_PER_TURN_MAX),
+    turnQueue: new EventLoopTurnQueue(from.clock, WATCHES_PER_TURN_MAX),
   };
   const placeNow = () => ({ proposer: core.proposer, view: core.reader.local(), nowMs: core.clock.wallMs() });
-  const judges = [
+  const authenticators = [
     ...(core.tokens === undefined ? [] : [createTokenAuthenticator(core, core.tokens)]),
-    ...outside.judges,
+    ...externalAuth.authenticators,
   ];
-  if (judges.length > 0) core.judgeToken = chainTokenAuthenticators(judges);
+  if (authenticators.length > 0) core.authenticateToken = chainTokenAuthenticators(authenticators);
   return {
     config,
-    lifeOf: (namespace) => namespaceIncarnationOf(core.reader.local(), namespace),
-    judgeToken: core.judgeToken,
+    incarnationOf: (namespace) => namespaceIncarnationOf(core.reader.local(), namespace),
+    authenticateToken: core.authenticateToken,
     tokens: core.tokens,
-    spendToken: (person) => revokeDashboardToken(placeNow(), person),
-    spendTokensOf: (user) => revokeAllUserTokens(placeNow(), user),
-    webhook: outside.access,
+    revokeToken: (person) => revokeDashboardToken(placeNow(), person),
+    revokeTokensOf: (user) => revokeAllUserTokens(placeNow(), user),
+    webhook: externalAuth.access,
     quotas: createQuotaStatusReconciler(core),
     kinds: core.kinds,
     aggregation: createApiAggregator(core),

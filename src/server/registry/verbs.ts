@@ -188,6 +188,6 @@ async function answered(
   const kind = requireKind(core, resource);
   requireVerb(kind, 'create');
   require(kind, 'create', { namespace });
-  const question = { kind, identity, namespace, object, judgeToken: core.judgeToken, rbac: core.rbac };
+  const question = { kind, identity, namespace, object, authenticateToken: core.authenticateToken, rbac: core.rbac };
   return { object: await evaluateReview(question, core.clock.wallMs()), outcome: 'created', warnings: [] };
 }

@@ -150,7 +150,7 @@ export class VolumesProcess {
     const writerOf = (id: string): ServedVolume | undefined => writers.served.get(id)?.volume;
     const links = new VolumeLinks(
       machine,
-      routeVolumeLinkEvents({ ...services, copies, shares, writerOf, answererFor: answerFor }),
+      routeVolumeLinkEvents({ ...services, copies, shares, writerOf, contentHandlerFor: answerFor }),
     );
     const fence = (this.#fence = this.#createFence());
     const writers: VolumeWriters = new VolumeWriters({

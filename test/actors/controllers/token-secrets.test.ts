@@ -41,7 +41,7 @@ test('a service account token Secret gets a token, the namespace and the root CA
   t.is(atob(data['ca.crt'] ?? ''), ROOT);
   t.is(metadata.annotations?.['kubernetes.io/service-account.uid'], account.metadata.uid);
   const judge = async () =>
-    await plane.run(plane.registry.judgeToken?.(atob(data['token'] ?? ''), []) as Promise<object>);
+    await plane.run(plane.registry.authenticateToken?.(atob(data['token'] ?? ''), []) as Promise<object>);
   t.like(await judge(), { ok: true, identity: { user: 'system:serviceaccount:default:ci' } });
 
   // A key that is removed from the Secret is restored, and the token does not change.

@@ -299,7 +299,7 @@ test('schedulePodGroupInSteps yields after each Pod of a gang, and reserves no c
       snapshot,
       search: new FeasibleNodeSearchState(),
       budgets: [],
-      going: new Map(),
+      pendingVictims: new Map(),
     };
     const group = {
       name: 'g',

@@ -203,7 +203,7 @@ test("a policy filter that throws during a preemption trial leaves the snapshot'
     snapshot,
     search: new FeasibleNodeSearchState(),
     budgets: [],
-    going: new Map<string, PreemptionVictim>(),
+    pendingVictims: new Map<string, PreemptionVictim>(),
   };
   t.throws(() => schedulePodGroup({ pods: [high], needed: 1 }, compilePolicy(policy), deciding), {
     message: /threw at .*undefined/,

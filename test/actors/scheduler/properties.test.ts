@@ -88,7 +88,7 @@ for (let seed = 1; seed <= SEEDS; seed += 1)
     const random = createPrng(seed, 'scheduler');
     const snapshot = new SchedulerSnapshot();
     const search = new FeasibleNodeSearchState();
-    const going = new Map<string, PreemptionVictim>();
+    const pendingVictims = new Map<string, PreemptionVictim>();
     const pods: string[] = [];
     for (let step = 0; step < STEPS; step += 1) {
       const name = `n${random.below(8)}`;
@@ -105,12 +105,12 @@ for (let seed = 1; seed <= SEEDS; seed += 1)
         const [decision] = schedulePodGroup({ pods: [pod], needed: 1 }, profile, {
           snapshot,
           search,
-          going,
+          pendingVictims,
           budgets: [],
         });
         t.is(decision?.node, expected.node?.name, `step ${step}`);
         snapshot.denominate(pod.key);
-        going.clear();
+        pendingVictims.clear();
         if (decision?.node === undefined) continue;
         pods.push(`p${step}`);
         const { used = {}, allocatable = {} } = snapshot.node(decision.node) ?? {};

@@ -59,7 +59,7 @@ const guestsOf = async (
       came.push(`${whom} ${link.peer.commonName} ${kind} ${serverName}`);
       link.onFrame((frame) => link.send(frame));
     };
-  const guests: SharedPortServers = {
+  const sharedPortServers: SharedPortServers = {
     suffix: '.guests',
     identityFor: (name) =>
       Promise.resolve(name === 'known.guests' ? { ...host, authorityPem: guest.authorityPem } : undefined),
@@ -71,7 +71,7 @@ const guestsOf = async (
     identity: own,
     frameBytesMax: 1000,
     accept: accept('node'),
-    guests,
+    sharedPortServers,
   });
   t.teardown(() => listener.close());
   const connect = (as: LinkTlsCredentials, authorityPem: string, serverName?: string): Promise<TransportLink> =>
@@ -135,7 +135,7 @@ test("a TLS session from a second (guest) server that shares a port cannot be re
     frameBytesMax: 1000,
     identity: { certificatePem: certificate, privateKeyPem, authorityPem: others.certificatePem },
     accept: () => void accepted.push('node'),
-    guests: {
+    sharedPortServers: {
       suffix: '.guests',
       identityFor: () => Promise.resolve(guest),
       accept: () => void accepted.push('guest'),

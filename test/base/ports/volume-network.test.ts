@@ -69,7 +69,7 @@ for (const [side, makePair] of [
       if ('shallFail' in request) throw new KontikiError('VOLUME_FULL', 'the disk is full', 'later');
       return { request };
     };
-    const to = pair.destination((await pair.listen({ answererFor: () => answerer })).port);
+    const to = pair.destination((await pair.listen({ contentHandlerFor: () => answerer })).port);
     const ask = (request: object, node = to.node) =>
       pair.run(collect(pair.caller.askContent({ ...to, node }, request)));
     const { pieces, result } = await ask({ id: 'v' });

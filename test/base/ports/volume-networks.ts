@@ -41,8 +41,8 @@ async function pairOf(
   };
   return {
     caller: a,
-    async listen({ linked = refuse, answererFor = refuse }, port = 0) {
-      const listening = await b.listen(all.get('b')!, port, { linked, answererFor });
+    async listen({ linked = refuse, contentHandlerFor = refuse }, port = 0) {
+      const listening = await b.listen(all.get('b')!, port, { linked, contentHandlerFor });
       t.teardown(() => listening.close());
       return listening;
     },

@@ -20,7 +20,7 @@ interface Pair {
   log: ReturnType<typeof memoryLog>;
 }
 
-async function twoWires(refusal?: (name: string) => string | undefined): Promise<Pair> {
+async function twoWires(checkAdmission?: (name: string) => string | undefined): Promise<Pair> {
   const world = createSimWorld();
   const network = createSimNetwork({ world, prng: createPrng(1) });
   const crypto = createSimCrypto({ clock: world.clock(), prng: createPrng(2) });
@@ -42,7 +42,7 @@ async function twoWires(refusal?: (name: string) => string | undefined): Promise
       version: 'test',
       identity: { certificatePem, privateKeyPem, authorityPem: authority.certificatePem },
       listen: { host, port: 7443 },
-      ...(refusal === undefined || name !== 'a' ? {} : { refusal }),
+      ...(checkAdmission === undefined || name !== 'a' ? {} : { checkAdmission }),
     });
   };
   const a = await wireOf('a', '10.0.0.1');

@@ -163,14 +163,14 @@ test('the userspace proxy reaches a Pod on another machine over the link between
   await serve(t, '127.78.1.2');
   const dataplane = await dataplaneOf(t, 'away');
   const asked: RemotePodRef[] = [];
-  const carrier: RemotePodDialer = async (place, port) => {
+  const remotePodDialer: RemotePodDialer = async (place, port) => {
     asked.push(place);
     if (place.node === 'gone') throw new Error('no link');
     const socket = connect({ host: '127.78.1.2', port, allowHalfOpen: true });
     await once(socket, 'connect');
     return streamOver(socket);
   };
-  t.true(dataplane.useCarrier(carrier));
+  t.true(dataplane.useRemotePodDialer(remotePodDialer));
   const away = (node: string): RemotePodRef => ({ node, namespace: 'default', pod: 'p', uid: 'u' });
   const endpoints = ['b', 'gone'].map((node) => ({ ip: '127.78.9.9', port: 8085, away: away(node) }));
   await dataplane.applyServices([service({ clusterIps: ['127.79.0.10'], endpoints })]);
@@ -184,7 +184,7 @@ test('a response from a Pod on another machine arrives complete, even if the cli
   const ignore = (): void => undefined;
   const near: BulkStreamEndpoint = createBulkStreamEndpoint(1, (message) => far.receive(message), ignore);
   const far: BulkStreamEndpoint = createBulkStreamEndpoint(1, (message) => near.receive(message), ignore);
-  dataplane.useCarrier(() => Promise.resolve(near));
+  dataplane.useRemotePodDialer(() => Promise.resolve(near));
   const away = { node: 'b', namespace: 'default', pod: 'p', uid: 'u' };
   const endpoints = [{ ip: '127.78.9.9', port: 8085, away }];
   await dataplane.applyServices([service({ clusterIps: ['127.79.0.13'], endpoints })]);

@@ -77,7 +77,7 @@ test('kubelet metrics report the current Pods, containers and volumes, and the u
     own: metrics.own,
     nodeName: 'n1',
     pods: [{ pod, volumePaths: new Map([['data', '/volumes/data']]) }],
-    view: {
+    listing: {
       takenAtMs: 0,
       sandboxes: [{ ...common, id: 's', state: 'ready' }],
       containers: [

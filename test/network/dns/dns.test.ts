@@ -66,7 +66,7 @@ async function stage(
       const message = encode({ id, flags: 0x0100, questions: [{ name, type }] });
       const asked = {
         target: { host, port },
-        way: 'udp',
+        transport: 'udp',
         message,
         accept: () => true,
         timeoutMs: 100,

@@ -20,7 +20,7 @@ const OTHER = { host: '192.0.2.54', port: 53 };
 
 type Resolver = (
   name: string,
-  way: 'udp' | 'tcp',
+  transport: 'udp' | 'tcp',
   message: Uint8Array,
 ) => (Partial<DecodedPacket> & { code?: number }) | 'silence';
 
@@ -48,11 +48,11 @@ async function stage(resolver: Resolver, surroundings: Partial<HostDnsConfig> = 
   const asked: string[] = [];
   await createSimDatagrams(net, { clock, address: RESOLVER.host }).serve({
     ...RESOLVER,
-    handle(message, { way }, answer) {
+    handle(message, { transport }, answer) {
       const { id, questions = [] } = decode(Buffer.from(message));
       const name = questions[0]?.name.toLowerCase() ?? '';
-      asked.push(way === 'tcp' ? `${name} by TCP` : name);
-      const told = resolver(name, way, message);
+      asked.push(transport === 'tcp' ? `${name} by TCP` : name);
+      const told = resolver(name, transport, message);
       if (told === 'silence') return;
       const { code = 0, flags = 0, ...rest } = told;
       answer(encode({ type: 'response', id, questions, flags: flags | code, additionals: [EDNS], ...rest }));
@@ -93,7 +93,11 @@ async function stage(resolver: Resolver, surroundings: Partial<HostDnsConfig> = 
       id += 1;
       const option = { type: 'OPT', name: '.', udpPayloadSize: edns ?? 0, flags: 0, options: [] } as unknown as Answer;
       const question = encode({ id, flags: 0x0100, questions: [{ name, type }], additionals: edns ? [option] : [] });
-      responder.handle(question, { address: from, way: 'udp' }, (bytes) => void (reply = decode(Buffer.from(bytes))));
+      responder.handle(
+        question,
+        { address: from, transport: 'udp' },
+        (bytes) => void (reply = decode(Buffer.from(bytes))),
+      );
       await runFor(world, 6000);
       if (reply) t_is(reply.id, id);
       return reply;
@@ -216,14 +220,16 @@ test('the answer for an ExternalName Service includes the address of its target'
 });
 
 test('a truncated upstream answer is retried over TCP', async (t) => {
-  const { ask, asked } = await stage((name, way) => (way === 'udp' ? { flags: 0x0200 } : { answers: [address(name)] }));
+  const { ask, asked } = await stage((name, transport) =>
+    transport === 'udp' ? { flags: 0x0200 } : { answers: [address(name)] },
+  );
   t.deepEqual(dataOf(await ask('long.example.com')), ['192.0.2.80']);
   t.deepEqual(asked, ['long.example.com', 'long.example.com by TCP']);
 });
 
 test('a truncated upstream answer is used as it is when the resolver does not respond over TCP', async (t) => {
-  const { ask } = await stage((name, way) =>
-    way === 'tcp' ? 'silence' : { flags: 0x0200, answers: name === 'empty.example.com' ? [] : [address(name)] },
+  const { ask } = await stage((name, transport) =>
+    transport === 'tcp' ? 'silence' : { flags: 0x0200, answers: name === 'empty.example.com' ? [] : [address(name)] },
   );
   t.deepEqual(dataOf(await ask('long.example.com')), ['192.0.2.80']);
   t.is(codeOf(await ask('empty.example.com')), 2);
@@ -287,7 +293,7 @@ test('a forwarding loop through an upstream resolver is detected at once and rep
   let back: DnsResponder | undefined;
   const { ask, responder, trouble, asked } = await stage((_, __, message) => {
     let code = 0;
-    back?.handle(message, { address: '127.0.0.1', way: 'udp' }, (reply) => void (code = (reply[3] ?? 0) & 15));
+    back?.handle(message, { address: '127.0.0.1', transport: 'udp' }, (reply) => void (code = (reply[3] ?? 0) & 15));
     return { code };
   });
   back = responder;
@@ -374,7 +380,7 @@ test('a malformed DNS packet gets an error or no reply, and the next query is st
     const bytes = Uint8Array.from(prng.chance(0.5) ? good : prng.bytes(prng.below(80)));
     for (let flips = prng.below(6); flips > 0 && bytes.length > 0; flips -= 1)
       bytes[prng.below(bytes.length)] = prng.below(256);
-    responder.handle(bytes, { address: POD, way: prng.chance(0.5) ? 'udp' : 'tcp' }, (reply) => {
+    responder.handle(bytes, { address: POD, transport: prng.chance(0.5) ? 'udp' : 'tcp' }, (reply) => {
       t_is(((reply[2] ?? 0) & 0x80) >> 7, 1);
       if (((reply[3] ?? 0) & 15) !== 0) refusals += 1;
     });
@@ -386,7 +392,7 @@ test('a malformed DNS packet gets an error or no reply, and the next query is st
 test('a DNS response received as a query is dropped, so that two servers cannot loop', async (t) => {
   const { responder, ask } = await stage(onlyExample);
   const reply = encode({ type: 'response', id: 1, questions: [{ name: 'example.com', type: 'A' }] });
-  responder.handle(reply, { address: POD, way: 'udp' }, () => t.fail());
+  responder.handle(reply, { address: POD, transport: 'udp' }, () => t.fail());
   // Send an ordinary forwarded query and wait for it, so that any reply to the dropped packet would have arrived by
   // then.
   t.not(dataOf(await ask('example.com')).length, 0);

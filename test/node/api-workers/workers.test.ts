@@ -63,7 +63,7 @@ class Server {
   feed(): { reader: WorkerStoreReader; feed: WorkerStateFeed; failures: string[] } {
     const failures: string[] = [];
     const later = (give: () => void): void => void Promise.resolve().then(give);
-    const reader = new WorkerStoreReader(this.clock.clock, (message) => later(() => feed.take(message)));
+    const reader = new WorkerStoreReader(this.clock.clock, (message) => later(() => feed.receive(message)));
     const feed = createWorkerStateFeed({
       store: this.store,
       reader: { confirm: () => this.confirmed(), local: () => this.store, ageMs: () => 5 } satisfies StoreReader,
@@ -71,7 +71,7 @@ class Server {
       outage: () => undefined,
       send(message) {
         const copy = structuredClone(message) as StateFeedToWorker;
-        later(() => reader.take(copy));
+        later(() => reader.receive(copy));
       },
       failed: (why) => void failures.push(why),
     });
@@ -173,7 +173,7 @@ test("an API worker's read sees all earlier acknowledged writes, and reads in on
   server.put('/registry/core/pods/a', 'new');
   const held: (() => void)[] = [];
   const turn = { ...server.clock.clock, endOfTurn: (fire: () => void) => void held.push(fire) };
-  const grouped = new WorkerStoreReader(turn, (message) => feed.take(message));
+  const grouped = new WorkerStoreReader(turn, (message) => feed.receive(message));
   t.is(grouped.ageMs(), undefined);
   const view = await reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
   t.regex(new TextDecoder().decode(view.get('/registry/core/pods/a')?.bytes), /new/);

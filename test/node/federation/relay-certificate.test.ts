@@ -28,7 +28,7 @@ test("a link between clusters is refused if either end has a relay's certificate
     port: 0,
     identity: ofRelay,
     accept: (link) => link.close('a test'),
-    guests: { ...new NodeFederation().guests, identityFor: () => Promise.resolve(ofRelay) },
+    sharedPortServers: { ...new NodeFederation().sharedPortServers, identityFor: () => Promise.resolve(ofRelay) },
   });
   t.teardown(() => listener.close());
   const address = `127.0.0.1:${listener.port}`;

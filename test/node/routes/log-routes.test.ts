@@ -25,7 +25,7 @@ test("a user who may read one Pod's logs sees no spans of other Pods, and none f
       },
     ),
   );
-  const sinceUs = registry.lifeOf('default').ownSinceMs * 1000;
+  const sinceUs = registry.incarnationOf('default').ownSinceMs * 1000;
   const earlier = { beganUs: sinceUs - 2_000_000 };
   const span = (pod: string) => ({
     namespace: 'default',
@@ -83,7 +83,7 @@ test("a user who may read a namespace's logs sees no lines of an earlier namespa
   await run(admin.create({ group, version, resource: 'rolebindings' }, { metadata, ...binding } as never));
   const spec = { containers: [{ name: 'c', image: 'i' }] };
   const pod = await run(admin.create<Pod>(PODS, { metadata: { name: 'web', namespace: 'default' }, spec }));
-  const createdUs = registry.lifeOf('default').createdMs * 1000;
+  const createdUs = registry.incarnationOf('default').createdMs * 1000;
   const runs = ['earlier', pod.metadata.uid, 'gone'].map((podUid) => ({
     namespace: 'default',
     pod: 'web',

@@ -72,5 +72,5 @@ test('a namespaced permission shows metrics only since the namespace was created
     const request = { method: 'GET', url, headers: {}, client: { commonName: 'ann', organizations } };
     await run(new Promise((head) => serve(request as never, { closed: false, head, end: () => undefined } as never)));
   }
-  t.deepEqual(asked, [registry.lifeOf('default').ownSinceMs, undefined]);
+  t.deepEqual(asked, [registry.incarnationOf('default').ownSinceMs, undefined]);
 });

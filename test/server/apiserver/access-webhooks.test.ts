@@ -29,7 +29,7 @@ interface Access {
 async function bench(
   t: ExecutionContext,
   answer: (spec: never) => object,
-  settingsFor: (server: Loopback) => NonNullable<RegistryConfig['outside']>,
+  settingsFor: (server: Loopback) => NonNullable<RegistryConfig['externalAuth']>,
 ) {
   const asked: unknown[] = [];
   const server = await loopback(
@@ -45,7 +45,7 @@ async function bench(
     sink: { write: (line: Uint8Array) => auditEvents.push(JSON.parse(new TextDecoder().decode(line))) > 0 },
     random: createSimRandom(createPrng(1)),
   };
-  const f = await serverFixture(() => ({ audit }), { http: server.http }, { outside: settingsFor(server) });
+  const f = await serverFixture(() => ({ audit }), { http: server.http }, { externalAuth: settingsFor(server) });
   const ask = async (request: FakeRequest): Promise<FakeAnswer> => {
     const given = f.open(request);
     await settleBeside(f.world, given.done);

@@ -36,7 +36,7 @@ const bound = (kind: string, { metadata }: Loose) => ({
   boundObjectRef: { apiVersion: 'v1', kind, name: metadata?.name ?? '', uid: metadata?.uid ?? '' },
 });
 const judge = async (f: ApiFixture, token: string, audiences: string[] = []) =>
-  await f.run(f.registry.judgeToken?.(token, audiences) ?? Promise.reject(new Error('no tokens here')));
+  await f.run(f.registry.authenticateToken?.(token, audiences) ?? Promise.reject(new Error('no tokens here')));
 const why = async (f: ApiFixture, token: string, audiences: string[] = []): Promise<string> => {
   const judged = await judge(f, token, audiences);
   return judged.ok ? 'believed' : judged.why;
@@ -257,7 +257,9 @@ test('the cache of verified tokens is bounded', async (t) => {
   t.is(verified, 1);
   const requests = Array.from({ length: VERIFIED_TOKENS_MAX }, () => f.admin.requestToken(BUILDER, asked()));
   const others = await f.run(Promise.all(requests));
-  await f.run(Promise.all(others.map(async ({ status }) => await f.registry.judgeToken?.(status?.token ?? '', []))));
+  await f.run(
+    Promise.all(others.map(async ({ status }) => await f.registry.authenticateToken?.(status?.token ?? '', []))),
+  );
   await judge(f, first);
   t.is(verified, VERIFIED_TOKENS_MAX + 2, 'the first was forgotten');
 });

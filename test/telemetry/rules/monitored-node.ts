@@ -248,15 +248,15 @@ function nodeReporter(now: Condition, clock: Clock): (known: KnownMetricNameCoun
     const present = await collectKubeletGauges({
       nodeName: 'n1',
       pods: [{ pod: { metadata: { namespace: 'shop' } }, volumePaths: new Map() }],
-      view: partial({ sandboxes: [], containers: [] }),
+      listing: partial({ sandboxes: [], containers: [] }),
       disk: partial({ claims: () => Promise.resolve([volume]) }),
     });
     return {
-      node: server.figures(known.node),
+      node: server.sampleSnapshot(known.node),
       kubelet: {
-        own: kubelet.figures(known.kubelet.own),
-        present: present.figures(0),
-        probes: createMetrics().figures(0),
+        own: kubelet.sampleSnapshot(known.kubelet.own),
+        present: present.sampleSnapshot(0),
+        probes: createMetrics().sampleSnapshot(0),
         node: partial({ machine: { cpuMillis: 1000, memoryBytes: BYTES }, pods: [] }),
       },
       pages: { ingress: siteCertificateMetrics(now.siteCertificateEndMs) },

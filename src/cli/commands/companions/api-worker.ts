@@ -23,7 +23,7 @@ export async function apiWorkerCommand(): Promise<number> {
       random: createRandom(),
       crypto: createCrypto(),
       http: createHttp(),
-      webKeys: createJwtSignatureVerifier(),
+      jwtVerifier: createJwtSignatureVerifier(),
     },
     passage: createUnixSocketForwarder(),
     send(message) {

@@ -24,7 +24,7 @@ export async function controllerProcessCommand(): Promise<number> {
       random: createRandom(),
       crypto: createCrypto(),
       http: createHttp(),
-      webKeys: createJwtSignatureVerifier(),
+      jwtVerifier: createJwtSignatureVerifier(),
       policies: createUserPolicyRunner(),
     },
     send(message) {

@@ -88,7 +88,7 @@ export class HistoryRetention {
     this.#retainBytes = Math.min(parts.settings.retainBytes, part);
   }
 
-  get moments(): readonly RevisionAtTime[] {
+  get revisionTimes(): readonly RevisionAtTime[] {
     return this.#samples;
   }
 

@@ -66,8 +66,8 @@ export class ReplicaStateMachine {
     this.#sessions = new SessionSweep(parts);
   }
 
-  get moments(): readonly RevisionAtTime[] {
-    return this.#retention.moments;
+  get revisionTimes(): readonly RevisionAtTime[] {
+    return this.#retention.revisionTimes;
   }
 
   // ── readiness ───────────────────────────────────────────────────────────────────────────────

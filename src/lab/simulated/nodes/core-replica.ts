@@ -62,7 +62,7 @@ export async function createCoreReplica(options: CoreReplicaOptions): Promise<Re
     get isRunning() {
       return isRunning;
     },
-    moments: () => [],
+    revisionTimes: () => [],
     lostLeaders: () => [],
     // The events are Raft's, and a core has none of them.
     observe: () => undefined,

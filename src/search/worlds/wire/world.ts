@@ -157,7 +157,7 @@ class Servers implements ModelTestedComponent<Kind> {
 
   async #start(name: string): Promise<void> {
     const process = await this.#nodes.start(name, {
-      refusal: (caller) => (caller === REMOVED_NODE_NAME ? 'it was removed' : undefined),
+      checkAdmission: (caller) => (caller === REMOVED_NODE_NAME ? 'it was removed' : undefined),
       isWithdrawn: () => this.#isWithdrawn,
     });
     this.#processes.set(name, process);

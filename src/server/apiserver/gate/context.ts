@@ -33,7 +33,7 @@ export interface GateContext {
   fairness: PriorityAndFairness;
   largeWrites: LargeWriteLimiter;
   /** Limits how many requests start in one event-loop turn, which priority-and-fairness seats do not. */
-  turns: FairEventLoopQueue;
+  eventLoopQueue: FairEventLoopQueue;
   load: RequestLoadTracker;
   deadlines: RequestDeadlines;
   bodyReader: BodyReader;

@@ -115,7 +115,7 @@ export class RequestPermit {
    * so that an operator's hot loop does not delay the renewal of its own Lease.
    */
   queueForTurn(): Promise<void> | undefined {
-    return this.#gate.turns.enter(`${this.#exchange.identity.user} ${this.#info.resource}`);
+    return this.#gate.eventLoopQueue.enter(`${this.#exchange.identity.user} ${this.#info.resource}`);
   }
 
   /** Gives back whatever the request has taken so far. */

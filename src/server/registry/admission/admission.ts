@@ -102,8 +102,8 @@ const ASKED = [
 ].map(admissionConfigKind);
 
 /** Whether the cluster has any admission webhooks or policies. */
-export function hasWebhooksOrPolicies({ lookups }: Pick<RegistryCore, 'lookups'>, view: StoreView): boolean {
-  return ASKED.some((kind) => lookups.all(view, kind).length > 0);
+export function hasWebhooksOrPolicies({ objectCache }: Pick<RegistryCore, 'objectCache'>, view: StoreView): boolean {
+  return ASKED.some((kind) => objectCache.all(view, kind).length > 0);
 }
 
 /**

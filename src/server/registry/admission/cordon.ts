@@ -15,8 +15,8 @@ export const cordonWarningsPlugin: AdmissionPlugin = {
     if (kind.group !== '' || kind.resource !== 'nodes' || old === undefined) return undefined;
     const isCordoned = (node: unknown): boolean => (node as Node | undefined)?.spec?.unschedulable === true;
     if (core.cordonWarnings === undefined || !isCordoned(object) || isCordoned(old)) return undefined;
-    const nodes = core.lookups.all(view, NODES, undefined) as readonly Node[];
-    const volumes = core.lookups.all(view, VOLUMES, undefined) as readonly PersistentVolume[];
+    const nodes = core.objectCache.all(view, NODES, undefined) as readonly Node[];
+    const volumes = core.objectCache.all(view, VOLUMES, undefined) as readonly PersistentVolume[];
     warnings.push(...core.cordonWarnings(view, name, { nodes, volumes }));
     return undefined;
   },

@@ -15,7 +15,7 @@ export const defaultIngressClassPlugin: AdmissionPlugin = {
     const { metadata, spec } = object as Ingress;
     const named = spec?.ingressClassName ?? metadata?.annotations?.['kubernetes.io/ingress.class'];
     if (spec === undefined || named !== undefined) return;
-    const [newest] = core.lookups
+    const [newest] = core.objectCache
       .all(view, CLASSES)
       .filter((one) => one.metadata.annotations?.['ingressclass.kubernetes.io/is-default-class'] === 'true')
       .toSorted((a, b) => (b.metadata.creationTimestamp ?? '').localeCompare(a.metadata.creationTimestamp ?? ''));

@@ -104,7 +104,7 @@ function isHeld(attributes: AdmissionAttributes, object: NamedObject, old: Named
 /** Returns the name by which other clusters know this one (KEP-2149). */
 function ownName({ core, view }: AdmissionAttributes): string | undefined {
   const kind = core.kinds.find({ group: 'about.k8s.io', version: 'v1beta1', resource: 'clusterproperties' });
-  const property = kind && core.lookups.one(view, kind, undefined, 'id.k8s.io');
+  const property = kind && core.objectCache.one(view, kind, undefined, 'id.k8s.io');
   return (property as { spec?: { value?: string } } | undefined)?.spec?.value;
 }
 
@@ -156,7 +156,7 @@ function policyFor(
 ): PropagationPolicySelectors | undefined {
   const policies = POLICIES.flatMap((resource) => {
     const kind = core.kinds.find({ group: GROUP, version: 'v1alpha1', resource });
-    return kind === undefined ? [] : (core.lookups.all(view, kind) as unknown as PropagationPolicySelectors[]);
+    return kind === undefined ? [] : (core.objectCache.all(view, kind) as unknown as PropagationPolicySelectors[]);
   });
   const placed = namespace === undefined ? object : { ...object, metadata: { ...object.metadata, namespace } };
   return findGoverningPropagationPolicy(placed, policies);

@@ -67,7 +67,7 @@ function concernsClaim(attributes: AdmissionAttributes): boolean {
 function rangesOf(attributes: AdmissionAttributes): readonly LimitRange[] {
   if (!concernsPod(attributes) && !concernsClaim(attributes)) return [];
   const { core, view, namespace = '' } = attributes;
-  return core.lookups.all(view, RANGES, { namespace }) as readonly LimitRange[];
+  return core.objectCache.all(view, RANGES, { namespace }) as readonly LimitRange[];
 }
 
 export function applyLimitRangeDefaults(pod: Pod, range: LimitRange): void {

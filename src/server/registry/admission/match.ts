@@ -123,7 +123,7 @@ function selectsNamespace(selector: LabelSelector | undefined, attributes: Admis
 /** Returns the stored Namespace of a write; undefined for cluster-scoped kinds. */
 export function storedNamespaceOfWrite({ core, view, namespace, kind }: AdmissionAttributes): NamedObject | undefined {
   return kind.namespaced && namespace !== undefined
-    ? core.lookups.one(view, NAMESPACES, undefined, namespace)
+    ? core.objectCache.one(view, NAMESPACES, undefined, namespace)
     : undefined;
 }
 

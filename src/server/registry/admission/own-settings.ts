@@ -59,7 +59,7 @@ function validateObject(
       const map = CLUSTER_SETTINGS_SECTIONS[section].name;
       for (const { why } of mistakesIn(core.settingsChecks?.[map], sectionAsConfigMapData(section, value)))
         causes.invalidTogether(`spec.${section}`, why);
-      const stored = core.lookups.one(view, CONFIG_MAPS, CLUSTER_SETTINGS_NAMESPACE, map) as ConfigMap | undefined;
+      const stored = core.objectCache.one(view, CONFIG_MAPS, CLUSTER_SETTINGS_NAMESPACE, map) as ConfigMap | undefined;
       warnings.push(...describeSettingsPrecedence(section, { own, map: stored }));
     }
   }
@@ -72,7 +72,8 @@ function validateMap({ core, view, name, object, old, warnings }: AdmissionAttri
   for (const { key, why } of mistakesIn(checks, map.data, (old as ConfigMap | undefined)?.data))
     causes.invalidTogether(key === undefined ? 'data' : `data[${key}]`, why);
   const kind = core.kinds.find(CLUSTER_SETTINGS_RESOURCE);
-  const own = kind && (core.lookups.one(view, kind, undefined, CLUSTER_SETTINGS_NAME) as ClusterSettings | undefined);
+  const own =
+    kind && (core.objectCache.one(view, kind, undefined, CLUSTER_SETTINGS_NAME) as ClusterSettings | undefined);
   for (const section of ALL)
     if (CLUSTER_SETTINGS_SECTIONS[section].name === name)
       warnings.push(...describeSettingsPrecedence(section, { own, map }));

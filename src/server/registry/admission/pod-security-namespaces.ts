@@ -44,7 +44,7 @@ export function validateNamespacePodSecurity(attributes: AdmissionAttributes, na
 }
 
 function warningsFor({ core, view, name }: AdmissionAttributes, enforce: PodSecurityPolicyLevel): string[] {
-  const found = core.lookups.all(view, PODS, { namespace: name, most: PODS_MAX + 1 }) as readonly Pod[];
+  const found = core.objectCache.all(view, PODS, { namespace: name, most: PODS_MAX + 1 }) as readonly Pod[];
   const pods = found.slice(0, PODS_MAX);
   const { runtimeClasses } = core.config.podSecurity.exemptions;
   /** The names of the violating Pods, keyed by their violations. */

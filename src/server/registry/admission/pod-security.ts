@@ -154,7 +154,7 @@ function warnAndAudit(
 }
 
 function labelsOf({ core, view, namespace }: AdmissionAttributes): Record<string, string> {
-  return core.lookups.one(view, NAMESPACES, undefined, namespace ?? '')?.metadata.labels ?? {};
+  return core.objectCache.one(view, NAMESPACES, undefined, namespace ?? '')?.metadata.labels ?? {};
 }
 
 /** The Pod template of a kind that creates Pods. */

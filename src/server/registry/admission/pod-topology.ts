@@ -21,11 +21,11 @@ export const podTopologyPlugin: AdmissionPlugin = {
 
 /** Returns a node's zone and region labels; undefined if the node has none, or does not exist (yet). */
 export function topologyLabels(
-  { lookups }: Pick<RegistryCore, 'lookups'>,
+  { objectCache }: Pick<RegistryCore, 'objectCache'>,
   view: StoreView,
   node: string,
 ): Record<string, string> | undefined {
-  const all = node === '' ? undefined : lookups.one(view, NODES, undefined, node)?.metadata.labels;
+  const all = node === '' ? undefined : objectCache.one(view, NODES, undefined, node)?.metadata.labels;
   const found = KEYS.flatMap((key) => (all?.[key] === undefined ? [] : [[key, all[key]] as const]));
   return found.length === 0 ? undefined : Object.fromEntries(found);
 }

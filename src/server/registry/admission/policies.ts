@@ -67,7 +67,7 @@ export function boundAdmissionPolicies<P extends AnyPolicy, B extends AnyBinding
 }
 
 function stored<T>({ core, view }: AdmissionAttributes, resource: string): readonly T[] {
-  return core.lookups.all(view, admissionConfigKind(resource)) as readonly T[];
+  return core.objectCache.all(view, admissionConfigKind(resource)) as readonly T[];
 }
 
 function matchingOf(resources: MatchResources | undefined, name: string): AdmissionMatchCriteria {

@@ -26,7 +26,7 @@ export const priorityPlugin: AdmissionPlugin = {
 };
 
 function classesOf({ core, view }: AdmissionAttributes): readonly PriorityClass[] {
-  return core.lookups.all(view, CLASSES) as readonly PriorityClass[];
+  return core.objectCache.all(view, CLASSES) as readonly PriorityClass[];
 }
 
 function setPriority(attributes: AdmissionAttributes): void {

@@ -43,7 +43,7 @@ export const resourceQuotaPlugin: AdmissionPlugin = {
 };
 
 interface State {
-  core: Pick<RegistryCore, 'lookups'>;
+  core: Pick<RegistryCore, 'objectCache'>;
   view: StoreView;
 }
 
@@ -67,7 +67,7 @@ export function releaseQuota(at: State, kind: ApiKind, object: NamedObject, nowM
 
 function quotasOf({ core, view }: State, kind: ApiKind, namespace: string): readonly ResourceQuota[] {
   if (UNCOUNTED.includes(kind.resource)) return [];
-  return core.lookups.all(view, QUOTAS, { namespace }) as readonly ResourceQuota[];
+  return core.objectCache.all(view, QUOTAS, { namespace }) as readonly ResourceQuota[];
 }
 
 function counterOf(quota: ResourceQuota, resource: string): string {

@@ -29,11 +29,11 @@ export const routingWarningsPlugin: AdmissionPlugin = {
       const all = core.routingWarnings(kind, object, {
         list(resource, namespace) {
           const found = core.kinds.find(resource);
-          return found === undefined ? [] : core.lookups.all(view, found, { namespace });
+          return found === undefined ? [] : core.objectCache.all(view, found, { namespace });
         },
         get(resource, namespace, name) {
           const found = core.kinds.find(resource);
-          return found && core.lookups.one(view, found, namespace, name);
+          return found && core.objectCache.one(view, found, namespace, name);
         },
       });
       const printable = (text: string): string => text.replaceAll(/[^ -~]+/g, ' ').slice(0, WARNING_CHARS_MAX);

@@ -84,7 +84,7 @@ function accountOf(
   { core, view, kind, namespace, name: pod }: AdmissionAttributes,
   name: string,
 ): ServiceAccount | undefined {
-  const account = core.lookups.one(view, ACCOUNTS, namespace, name);
+  const account = core.objectCache.one(view, ACCOUNTS, namespace, name);
   if (account !== undefined) return account as ServiceAccount;
   if (name === DEFAULT) return undefined;
   const why = `error looking up service account ${namespace ?? ''}/${name}: serviceaccount "${name}" not found`;

@@ -23,7 +23,7 @@ export const sharedVolumeWarningsPlugin: AdmissionPlugin = {
       const claim = { metadata: {}, ...given } as PersistentVolumeClaim;
       const mode = claim.spec?.accessModes?.find(isSharedAccessMode);
       if (mode === undefined) continue;
-      const classes = core.lookups.all(view, CLASSES, undefined) as readonly StorageClass[];
+      const classes = core.objectCache.all(view, CLASSES, undefined) as readonly StorageClass[];
       const name = hasUnsetStorageClass(claim) ? defaultStorageClassName(classes) : storageClassNameOf(claim);
       if (classes.find(({ metadata }) => metadata.name === name)?.provisioner !== REPLICATED_VOLUME_DRIVER) continue;
       warnings.push(

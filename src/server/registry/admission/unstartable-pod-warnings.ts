@@ -25,7 +25,7 @@ const lastRead = new WeakMap<AdmissionContext, { untilRevision: number; nodes: r
 function recentNodes(core: AdmissionContext, view: StoreView): readonly Node[] {
   const known = lastRead.get(core);
   if (known !== undefined && view.revision < known.untilRevision) return known.nodes;
-  const all = core.lookups.all(view, NODES, undefined) as readonly Node[];
+  const all = core.objectCache.all(view, NODES, undefined) as readonly Node[];
   const nodes = [...new Map(all.map((node) => [node.status?.nodeInfo?.containerRuntimeVersion, node])).values()];
   lastRead.set(core, { untilRevision: view.revision + Math.floor(all.length / NODES_READ_PER_WRITE), nodes });
   return nodes;
@@ -57,7 +57,7 @@ export const unstartablePodWarningsPlugin: AdmissionPlugin = {
     const ofProcesses = findRefusedPodField(spec, 'process', path);
     if (ofProcesses === undefined) return undefined;
     const hasOnlyProcesses = (): boolean => {
-      const nodes = core.lookups.all(view, NODES, undefined) as readonly Node[];
+      const nodes = core.objectCache.all(view, NODES, undefined) as readonly Node[];
       return nodes.length > 0 && nodes.every(usesProcessRuntime);
     };
     const refused = findRefusedPodField(spec, 'docker', path) ?? (hasOnlyProcesses() ? ofProcesses : undefined);

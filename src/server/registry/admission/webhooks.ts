@@ -42,7 +42,7 @@ interface Concerned<T extends Webhook> {
 function concernedOf<T extends Webhook>(attributes: AdmissionAttributes, resource: string): Concerned<T>[] {
   if (isExemptFromWebhooks(attributes)) return [];
   const { core, view } = attributes;
-  const configurations = core.lookups.all(view, admissionConfigKind(resource)) as readonly (
+  const configurations = core.objectCache.all(view, admissionConfigKind(resource)) as readonly (
     | MutatingWebhookConfiguration
     | ValidatingWebhookConfiguration
   )[];

@@ -23,21 +23,26 @@ const WEBHOOK_DOWN: ExpiringProblemKind = {
 
 export function createExternalAuth(
   { oidc, tokenWebhook, accessWebhook }: ExternalAuthSettings,
-  ports: { http?: Pick<Http, 'fetch'> | undefined; webKeys?: JwtSignatureVerifier | undefined; clock: Clock; log: Log },
-): { judges: TokenAuthenticator[]; access: AuthorizationWebhook | undefined } {
+  ports: {
+    http?: Pick<Http, 'fetch'> | undefined;
+    jwtVerifier?: JwtSignatureVerifier | undefined;
+    clock: Clock;
+    log: Log;
+  },
+): { authenticators: TokenAuthenticator[]; access: AuthorizationWebhook | undefined } {
   if (oidc === undefined && tokenWebhook === undefined && accessWebhook === undefined)
-    return { judges: [], access: undefined };
-  const { http, webKeys, clock, log } = ports;
+    return { authenticators: [], access: undefined };
+  const { http, jwtVerifier, clock, log } = ports;
   assert(http !== undefined, 'servers outside of the cluster are asked over HTTP');
-  const judges: TokenAuthenticator[] = [];
+  const authenticators: TokenAuthenticator[] = [];
   if (oidc !== undefined) {
-    assert(webKeys !== undefined, 'tokens of an OpenID issuer need the port that verifies them');
-    judges.push(
-      createOidcAuthenticator(oidc, { keys: createOidcIssuerKeys({ ...oidc, http, clock, log }), webKeys, clock }),
+    assert(jwtVerifier !== undefined, 'tokens of an OpenID issuer need the port that verifies them');
+    authenticators.push(
+      createOidcAuthenticator(oidc, { keys: createOidcIssuerKeys({ ...oidc, http, clock, log }), jwtVerifier, clock }),
     );
   }
-  if (tokenWebhook !== undefined) judges.push(createTokenWebhook(tokenWebhook, { http, clock, log }));
-  return { judges, access: accessWebhook && createAuthorizationWebhook(accessWebhook, { http, clock, log }) };
+  if (tokenWebhook !== undefined) authenticators.push(createTokenWebhook(tokenWebhook, { http, clock, log }));
+  return { authenticators, access: accessWebhook && createAuthorizationWebhook(accessWebhook, { http, clock, log }) };
 }
 
 const ANSWERS_MAX = 4096;

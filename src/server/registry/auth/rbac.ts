@@ -17,14 +17,14 @@ const GROUP = 'rbac.authorization.k8s.io';
 
 export function createRbac(reader: StoreReader, decoded: DecodedObjectCache): Rbac {
   /** A cache, so that reads between two writes reuse the same decoded bindings. */
-  const lookups = new StoredObjectCache(decoded);
+  const objectCache = new StoredObjectCache(decoded);
   const kindOf = (resource: string): ApiKind | undefined =>
     findKindByResource({ group: GROUP, version: 'v1', resource });
 
   function all<T>(view: StoreView, resource: string, namespace: string | undefined): readonly T[] {
     const kind = kindOf(resource);
     if (kind === undefined) return [];
-    const found: readonly unknown[] = lookups.all(view, kind, { namespace });
+    const found: readonly unknown[] = objectCache.all(view, kind, { namespace });
     return found as readonly T[];
   }
 

@@ -37,7 +37,7 @@ interface Question {
   namespace: string | undefined;
   object: KubeObject;
   /** Verifies bearer tokens; absent if no tokens are accepted. */
-  judgeToken?: TokenAuthenticator | undefined;
+  authenticateToken?: TokenAuthenticator | undefined;
   rbac?: Rbac | undefined;
 }
 
@@ -70,10 +70,10 @@ export async function evaluateReview(question: Question, nowMs: number): Promise
   return { ...object, apiVersion: kind.apiVersion, kind: kind.kind, metadata, status } as NamedObject;
 }
 
-async function answerToken({ object, judgeToken }: Question): Promise<TokenReview['status']> {
+async function answerToken({ object, authenticateToken }: Question): Promise<TokenReview['status']> {
   const { token = '', audiences = [] } = (object as TokenReview).spec ?? {};
   if (token === '') throw badRequest('token is required for TokenReview in authentication');
-  const found = (await judgeToken?.(token, audiences)) ?? { ok: false, why: 'invalid bearer token' };
+  const found = (await authenticateToken?.(token, audiences)) ?? { ok: false, why: 'invalid bearer token' };
   if (!found.ok) return { authenticated: false, user: {}, error: found.why };
   return { authenticated: true, user: userInfoOf(found.identity), audiences: found.audiences };
 }

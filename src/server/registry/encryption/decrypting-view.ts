@@ -152,11 +152,11 @@ export class ValueDecrypter {
 
 export class DecryptingStoreView implements StoreView {
   readonly #view: StoreView;
-  readonly #opener: ValueDecrypter;
+  readonly #decrypter: ValueDecrypter;
 
-  constructor(view: StoreView, opener: ValueDecrypter) {
+  constructor(view: StoreView, decrypter: ValueDecrypter) {
     this.#view = view;
-    this.#opener = opener;
+    this.#decrypter = decrypter;
   }
 
   get revision(): number {
@@ -187,12 +187,12 @@ export class DecryptingStoreView implements StoreView {
 
   range(options: StoreRangeOptions): StoreRangeResult {
     const found = this.#view.range(options);
-    if (!this.#opener.mayConcern(this.#view, options)) return found;
+    if (!this.#decrypter.mayConcern(this.#view, options)) return found;
     const first = found.items.findIndex(({ value }) => isEncryptedValue(value));
     if (first === -1) return found;
     const items = found.items.slice(0, first);
     for (const { key, value } of found.items.slice(first)) {
-      const opened = this.#opener.open(this.#view, key, value);
+      const opened = this.#decrypter.open(this.#view, key, value);
       if (typeof opened !== 'string') items.push({ key, value: opened });
     }
     const last = found.items.at(-1);
@@ -218,7 +218,7 @@ export class DecryptingStoreView implements StoreView {
 
   #readable(key: StoreKey, value: StoredValue | undefined): StoredValue | undefined {
     if (value === undefined || !isEncryptedValue(value)) return value;
-    const opened = this.#opener.open(this.#view, key, value);
+    const opened = this.#decrypter.open(this.#view, key, value);
     if (typeof opened !== 'string') return opened;
     const remedy = `'kontiki secrets status' lists all that cannot be read, and how to remove them`;
     throw new ApiError(
@@ -231,9 +231,9 @@ export class DecryptingStoreView implements StoreView {
   #readableEvent(event: StoreEvent): StoreEvent | undefined {
     const { key, previous } = event;
     if (!isEncryptedValue(event.value) && (previous === undefined || !isEncryptedValue(previous))) return event;
-    const value = this.#opener.open(this.#view, key, event.value);
+    const value = this.#decrypter.open(this.#view, key, event.value);
     if (typeof value === 'string') return undefined;
-    const before = previous && this.#opener.open(this.#view, key, previous);
+    const before = previous && this.#decrypter.open(this.#view, key, previous);
     if (event.type === 'put') return { ...event, value, previous: typeof before === 'string' ? undefined : before };
     return { ...event, value, previous: before === undefined || typeof before === 'string' ? value : before };
   }

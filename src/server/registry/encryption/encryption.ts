@@ -57,8 +57,8 @@ export interface EncryptionAtRest {
   /** The proposer and reader for the registry, which deal only in plaintext values. */
   proposer: Proposer;
   reader: StoreReader;
-  keeper: EncryptionReconciler;
-  orders: EncryptionAdmin;
+  reconciler: EncryptionReconciler;
+  admin: EncryptionAdmin;
   /** Whether the objects of this resource are to be encrypted. */
   isWanted: (group: string, resource: string) => boolean;
   /**
@@ -71,15 +71,15 @@ export function createEncryptionAtRest(options: EncryptionAtRestOptions): Encryp
   const { crypto, reader, proposer, clock, isNew } = options;
   const log = options.log.scope('sealing');
   const keyring = new Keyring(crypto, options.clusterKeys);
-  const opener = new ValueDecrypter({ crypto, keyring, log });
+  const decrypter = new ValueDecrypter({ crypto, keyring, log });
   const view = (): StoreView => reader.local();
   const opened = new WeakMap<StoreView, StoreView>();
   const open = (stored: StoreView): StoreView => {
     let known = opened.get(stored);
-    if (known === undefined) opened.set(stored, (known = new DecryptingStoreView(stored, opener)));
+    if (known === undefined) opened.set(stored, (known = new DecryptingStoreView(stored, decrypter)));
     return known;
   };
-  const shared = { ...options, log, keyring, opener, view };
+  const shared = { ...options, log, keyring, decrypter, view };
   return {
     proposer: sealingProposer({ proposer, crypto, clock, keyring, view, patienceMs: isNew ? FIRST_KEY_MS : 0 }),
     reader: {
@@ -87,8 +87,8 @@ export function createEncryptionAtRest(options: EncryptionAtRestOptions): Encryp
       local: () => open(reader.local()),
       ageMs: () => reader.ageMs(),
     },
-    keeper: createEncryptionReconciler(shared),
-    orders: createEncryptionAdmin(shared),
+    reconciler: createEncryptionReconciler(shared),
+    admin: createEncryptionAdmin(shared),
     isWanted: (group, resource) =>
       keyring.settings(view())?.resources[group === '' ? resource : `${group}/${resource}`] === true,
     cleanIndex: () => keyring.settings(view())?.cleanIndex ?? 0,

@@ -73,7 +73,7 @@ export interface EncryptionReconcilerOptions {
   proposer: Proposer;
   view: () => StoreView;
   keyring: Keyring;
-  opener: ValueDecrypter;
+  decrypter: ValueDecrypter;
   crypto: Crypto;
   random: Random;
   clock: Clock;
@@ -270,8 +270,8 @@ class Leadership {
     value: StoredValue,
     by: DataEncryptionKey | undefined,
   ): StoreOperation | undefined {
-    const { crypto, opener } = this.#of;
-    const opened = opener.open(view, key, value);
+    const { crypto, decrypter } = this.#of;
+    const opened = decrypter.open(view, key, value);
     if (typeof opened === 'string') return undefined;
     const halves = splitValueAtRevision(opened);
     return { type: 'put', key, ...(by === undefined ? halves : encryptRevisionSplitValue(crypto, by, key, halves)) };

@@ -65,7 +65,7 @@ export type EncryptionCommand =
 export interface EncryptionAdmin {
   report(): Promise<EncryptionReport>;
   /** Submits a command, and resolves when it is in the store. @throws SEALING_REFUSED, and those of a write. */
-  give(order: EncryptionCommand): Promise<string>;
+  submit(command: EncryptionCommand): Promise<string>;
 }
 
 export function createEncryptionAdmin(of: EncryptionReconcilerOptions & { reader: StoreReader }): EncryptionAdmin {
@@ -80,7 +80,7 @@ export function createEncryptionAdmin(of: EncryptionReconcilerOptions & { reader
 
   return {
     report: async () => await reportOf(of, await viewNow()),
-    async give(order) {
+    async submit(command) {
       const view = await viewNow();
       const settings = keyring.settings(view);
       if (settings === undefined)
@@ -91,8 +91,8 @@ export function createEncryptionAdmin(of: EncryptionReconcilerOptions & { reader
         throw refused(
           `the command version of the cluster is ${commandVersion()}, and members with an older program could not read what is encrypted; 'kontiki cluster-version ${ENCRYPTION_COMMAND_VERSION}' comes first`,
         );
-      if (order.action === 'remove') return await remove(order.object, view, settings);
-      const { operations, said } = changeFor(order, settings, { ...of, view: () => view });
+      if (command.action === 'remove') return await remove(command.object, view, settings);
+      const { operations, said } = changeFor(command, settings, { ...of, view: () => view });
       await write({ conditions: [sameEncryptionSettingsCondition(view)], operations });
       return said;
     },
@@ -121,7 +121,7 @@ export function createEncryptionAdmin(of: EncryptionReconcilerOptions & { reader
 const refused = (message: string): KontikiError => new KontikiError('SEALING_REFUSED', message, 'never');
 
 function changeFor(
-  order: Exclude<EncryptionCommand, { action: 'remove' }>,
+  command: Exclude<EncryptionCommand, { action: 'remove' }>,
   settings: EncryptionSettings,
   of: EncryptionReconcilerOptions,
 ): { operations: StoreOperation[]; said: string } {
@@ -130,7 +130,7 @@ function changeFor(
   const put = (changes: Partial<EncryptionSettings>): StoreOperation =>
     putEncryptionRecord(ENCRYPTION_SETTINGS_KEY, { ...settings, ...changes });
   const status = "'kontiki secrets status' shows how far it is";
-  switch (order.action) {
+  switch (command.action) {
     case 'rotate':
       if (isOff) throw refused("nothing is encrypted; 'kontiki secrets on' makes a new key");
       return {
@@ -156,14 +156,14 @@ function changeFor(
       };
     case 'include':
     case 'exclude': {
-      const isWanted = order.action === 'include';
-      if ((settings.resources[order.resource] ?? false) === isWanted)
-        throw refused(`${order.resource} is ${isWanted ? 'encrypted already' : 'not encrypted'}`);
-      const resources = { ...settings.resources, [order.resource]: isWanted };
+      const isWanted = command.action === 'include';
+      if ((settings.resources[command.resource] ?? false) === isWanted)
+        throw refused(`${command.resource} is ${isWanted ? 'encrypted already' : 'not encrypted'}`);
+      const resources = { ...settings.resources, [command.resource]: isWanted };
       const how = isWanted ? 'encrypted' : 'stored unencrypted';
       return {
         operations: [put({ resources, isStale: true })],
-        said: `${order.resource}: objects are ${how} from now on; ${status}`,
+        said: `${command.resource}: objects are ${how} from now on; ${status}`,
       };
     }
   }
@@ -174,7 +174,7 @@ interface Seen {
   unreadable: string[];
 }
 
-async function scan({ keyring, opener, clock }: EncryptionReconcilerOptions, view: StoreView): Promise<Seen> {
+async function scan({ keyring, decrypter, clock }: EncryptionReconcilerOptions, view: StoreView): Promise<Seen> {
   const settings = keyring.settings(view);
   const active = settings?.isOff === true ? undefined : listDataKeys(view, ACTIVE_DATA_KEY_PREFIX)[0]?.id;
   const slices = new TimeSlicer(clock, SCAN_OBJECTS);
@@ -190,7 +190,7 @@ async function scan({ keyring, opener, clock }: EncryptionReconcilerOptions, vie
     }).items) {
       const wanted = isWanted ? active : undefined;
       const isRight = isEncryptedValue(value) ? dataKeyIdOf(value) === wanted : wanted === undefined;
-      if (typeof opener.open(view, key, value) === 'string') seen.unreadable.push(key);
+      if (typeof decrypter.open(view, key, value) === 'string') seen.unreadable.push(key);
       else if (isRight) row.right += 1;
       else row.other += 1;
       if (slices.isOver(1)) await slices.next();

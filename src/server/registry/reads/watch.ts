@@ -325,7 +325,7 @@ class PulledWatch implements RawWatch {
         }
         for (const event of events) this.#ready.push(event);
         // Wake-ups are spread over event-loop turns, because thousands of watches may wait for the same event.
-        this.#core.turns.take(() => this.#notify());
+        this.#core.turnQueue.take(() => this.#notify());
       },
       (error: unknown) => {
         this.#reading = false;

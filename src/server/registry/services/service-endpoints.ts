@@ -21,7 +21,7 @@ const KIND = findKindByResource(ENDPOINTS) as ApiKind;
  * and those that the Service controls are left to the garbage collector.
  */
 export function deleteEndpointsOf(
-  at: Pick<ApiWriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>, 'core' | 'view'>,
+  at: Pick<ApiWriteDraft<RegistryCoreSubset<'clock' | 'objectCache'>>, 'core' | 'view'>,
   { metadata: service }: NamedObject,
 ): Transaction {
   const key = objectStoreKey(KIND, service.namespace, service.name ?? '');

@@ -22,14 +22,14 @@ const RESERVED = 'system:';
 
 export function createOidcAuthenticator(
   settings: OidcSettings,
-  { keys, webKeys, clock }: { keys: OidcIssuerKeys; webKeys: JwtSignatureVerifier; clock: Clock },
+  { keys, jwtVerifier, clock }: { keys: OidcIssuerKeys; jwtVerifier: JwtSignatureVerifier; clock: Clock },
 ): TokenAuthenticator {
   return async (token, asked) => {
     const jwt = decodeJwt(token, settings.signingAlgorithms);
     if (jwt === undefined || jwt.claims['iss'] !== settings.issuerUrl) return { ok: false, why: INVALID_TOKEN_MESSAGE };
     const isSignedByAny = async (candidates: readonly JsonWebKeyData[]): Promise<boolean> => {
       for (const key of candidates)
-        if (await webKeys.verify(key, jwt.algorithm as JwtSigningAlgorithm, token)) return true;
+        if (await jwtVerifier.verify(key, jwt.algorithm as JwtSigningAlgorithm, token)) return true;
       return false;
     };
     const isSigned =

@@ -159,10 +159,10 @@ export const invalidTokenResult = (why: string): TokenAuthResult => ({
  * Chains token authenticators: first the authenticator for the cluster's own tokens, then those for external users. A
  * token that one of them recognizes and rejects is not passed to the others.
  */
-export function chainTokenAuthenticators(judges: readonly TokenAuthenticator[]): TokenAuthenticator {
+export function chainTokenAuthenticators(authenticators: readonly TokenAuthenticator[]): TokenAuthenticator {
   return async (token, audiences) => {
-    for (const judge of judges) {
-      const found = await judge(token, audiences);
+    for (const authenticate of authenticators) {
+      const found = await authenticate(token, audiences);
       if (found.ok || found.why !== INVALID_TOKEN_MESSAGE) return found;
     }
     return { ok: false, why: INVALID_TOKEN_MESSAGE };

@@ -19,7 +19,7 @@ import { deleteEndpointsOf } from '../services/service-endpoints.ts';
 import { allocateServiceAddresses, isServiceKind, releaseServiceAddresses } from '../services/services.ts';
 
 export function encodeDraftAsWritePlan(
-  draft: ApiWriteDraft<RegistryCoreSubset<'clock' | 'config' | 'lookups' | 'random'>>,
+  draft: ApiWriteDraft<RegistryCoreSubset<'clock' | 'config' | 'objectCache' | 'random'>>,
 ): ApiWritePlan {
   return draft.old === undefined ? planNew(draft) : planChanged(draft, draft.old);
 }
@@ -84,7 +84,10 @@ function isInFormerStorageVersion({ kind, view, key }: ApiWriteDraft<unknown>): 
   return value !== undefined && decodeStoredObject(value, true).apiVersion !== kind.storedAs.apiVersion;
 }
 
-function planChanged(draft: ApiWriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>, old: NamedObject): ApiWritePlan {
+function planChanged(
+  draft: ApiWriteDraft<RegistryCoreSubset<'clock' | 'objectCache'>>,
+  old: NamedObject,
+): ApiWritePlan {
   const { kind, key, name, result, allocation = { conditions: [], operations: [] } } = draft;
   const unchanged = planNoOpWrite(kind, old, warningsOfChange(draft, old));
   if (!isWritten(draft)) return unchanged;
@@ -128,7 +131,7 @@ function warningsOfChange({ kind, operation, result, ...draft }: ApiWriteDraft<u
  * stored version holds, not those of the version that this write would have produced.
  */
 function removalOf(
-  { core, view, kind, key, name }: ApiWriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>,
+  { core, view, kind, key, name }: ApiWriteDraft<RegistryCoreSubset<'clock' | 'objectCache'>>,
   old: NamedObject,
 ): StoreOperation[] {
   const operations: StoreOperation[] = [{ type: 'delete', key }];

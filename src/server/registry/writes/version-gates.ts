@@ -11,7 +11,7 @@ import { type ApiWriteDraft, isExternalWrite, requireBuiltInKind } from '../admi
 import type { RegistryCoreSubset } from '../core.ts';
 import { forbiddenError } from '../refusals.ts';
 
-type Draft = ApiWriteDraft<RegistryCoreSubset<'lookups'>>;
+type Draft = ApiWriteDraft<RegistryCoreSubset<'objectCache'>>;
 
 const NODES = requireBuiltInKind('', 'v1', 'nodes');
 const WARNINGS_MAX = 20;
@@ -74,7 +74,7 @@ function requireUpgradedNodes(draft: Draft, what: string, minor: number): void {
 
 /** Kubernetes' own kubelets do not count: they serve no API and run no controllers. */
 function nodeOlderThan({ core, view }: Draft, minor: number): Node | undefined {
-  return (core.lookups.all(view, NODES) as readonly Node[]).find(({ status }) => {
+  return (core.objectCache.all(view, NODES) as readonly Node[]).find(({ status }) => {
     const served = /^v1\.(\d+)\.\d+\+kontiki/.exec(status?.nodeInfo?.kubeletVersion ?? '')?.[1];
     return served !== undefined && Number(served) < minor;
   });

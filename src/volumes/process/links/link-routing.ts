@@ -10,12 +10,12 @@ interface LinkReceivers extends Pick<VolumeProcessServices, 'clock' | 'records' 
   copies: Pick<NodeVolumeCopies, 'received'>;
   shares: SharedVolumes;
   writerOf: (id: string) => ServedVolume | undefined;
-  answererFor: VolumeLinkEvents['answererFor'];
+  contentHandlerFor: VolumeLinkEvents['contentHandlerFor'];
   log: (message: string) => void;
 }
 
 export function routeVolumeLinkEvents(receivers: LinkReceivers): VolumeLinkEvents {
-  const { clock, records, problems, copies, shares, writerOf, answererFor, log } = receivers;
+  const { clock, records, problems, copies, shares, writerOf, contentHandlerFor, log } = receivers;
   const agents = new AgentVolumeAccess({
     clock,
     problems,
@@ -35,7 +35,7 @@ export function routeVolumeLinkEvents(receivers: LinkReceivers): VolumeLinkEvent
       if (id === FILES_LINK) shares.linked(node);
       else writerOf(id)?.linked(node);
     },
-    answererFor,
+    contentHandlerFor,
     lost: (node) => shares.unlinked(node),
     left: (node, hadFiles) => {
       agents.left(node);

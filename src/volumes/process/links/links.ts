@@ -52,7 +52,7 @@ export interface VolumeLinkEvents {
    * Returns the handler for content requests from another process (../content.ts). `agent` is the requesting node, if it
    * is an agent.
    */
-  answererFor(agent: string | undefined): VolumeContentHandler;
+  contentHandlerFor(agent: string | undefined): VolumeContentHandler;
   /** Called when the outgoing FILES_LINK has closed. */
   lost(node: string): void;
   /** Called when an incoming link has closed. `hadFiles` is true if it has carried file requests. */
@@ -114,7 +114,7 @@ export class VolumeLinks {
     if (this.#server === undefined)
       this.#server = await this.#network.listen(certificates, port, {
         linked: (caller, socket, isCompatible) => this.#accept(caller, socket, isCompatible),
-        answererFor: ({ node, isAgent }) => this.#events.answererFor(isAgent ? node : undefined),
+        contentHandlerFor: ({ node, isAgent }) => this.#events.contentHandlerFor(isAgent ? node : undefined),
       });
     else this.#server.renew(certificates);
     this.#connectAll();

@@ -19,7 +19,7 @@ const serve = ({ datagrams }: Machine, port = 0): Promise<DatagramServer> =>
 
 function ask({ datagrams, run }: Machine, port: number, timeoutMs: number): Promise<unknown> {
   const message = Uint8Array.of(1);
-  return run(datagrams.ask({ target: { host: HOST, port }, way: 'udp', message, accept: () => true, timeoutMs }));
+  return run(datagrams.ask({ target: { host: HOST, port }, transport: 'udp', message, accept: () => true, timeoutMs }));
 }
 
 const onAny = (make: () => Machine) => ({

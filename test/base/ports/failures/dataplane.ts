@@ -13,7 +13,7 @@ const DATAPLANE_FAILURES = [
   'attachPod DATAPLANE_NAMESPACE',
   'attachPod DATAPLANE_POD_GONE',
   'applyServices DATAPLANE_COMMAND',
-  'cross DATAPLANE_ATTACH',
+  'testRoutes DATAPLANE_ATTACH',
 ] as const;
 
 type Failure = (typeof DATAPLANE_FAILURES)[number];
@@ -46,7 +46,7 @@ export const dataplaneFailures: PortFailures<Failure> = {
     'acquire DATAPLANE_RELEASED': { gap: 'it needs two data planes in a network namespace' },
     'attachPod DATAPLANE_NAMESPACE': { gap: 'it needs a data plane in a network namespace' },
     'attachPod DATAPLANE_POD_GONE': () => attachExitedPod(),
-    'cross DATAPLANE_ATTACH': OF_KERNEL,
+    'testRoutes DATAPLANE_ATTACH': OF_KERNEL,
     'applyServices DATAPLANE_COMMAND': { shownIn: 'test/base/ports/dataplane.e2e.test.ts' },
   },
   simulated: {
@@ -55,7 +55,7 @@ export const dataplaneFailures: PortFailures<Failure> = {
     'acquire DATAPLANE_RELEASED': simulated('acquire DATAPLANE_RELEASED', (one) => one.acquire()),
     'attachPod DATAPLANE_NAMESPACE': simulated('attachPod DATAPLANE_NAMESPACE', (one) => one.attachPod({} as never)),
     'attachPod DATAPLANE_POD_GONE': simulated('attachPod DATAPLANE_POD_GONE', (one) => one.attachPod(EXITED_POD)),
-    'cross DATAPLANE_ATTACH': { gap: 'the simulated data plane has no `cross`' },
+    'testRoutes DATAPLANE_ATTACH': { gap: 'the simulated data plane has no `testRoutes`' },
     'applyServices DATAPLANE_COMMAND': simulated('applyServices DATAPLANE_COMMAND', (one) => one.applyServices([])),
   },
 };

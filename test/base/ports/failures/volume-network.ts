@@ -19,7 +19,7 @@ function onAny(makePair: MakePair) {
     async function* answerer(): AsyncGenerator<VolumeExtent> {
       yield await makePiece();
     }
-    const { port } = await pair.listen({ answererFor: () => answerer });
+    const { port } = await pair.listen({ contentHandlerFor: () => answerer });
     return await pair.run(collect(pair.caller.askContent(pair.destination(port), {})));
   };
   return {

@@ -80,20 +80,20 @@ test('a new leader finishes an interrupted key rotation, and the old key is drop
   t.like(before, { state: 'done', oldKeys: [] });
   const oldForm = raw('s7');
 
-  await run(sealing.orders.give({ action: 'rotate' }));
+  await run(sealing.admin.submit({ action: 'rotate' }));
   let half = await report();
   // 150 objects need more than one batch.
   while (half.resources[0]!.right === 0) {
     await fixture.runFor(10);
     half = await report();
   }
-  sealing.keeper.stop();
+  sealing.reconciler.stop();
   t.is(half.state, 'rewriting');
   t.is(half.oldKeys[0]?.id, before.key?.id);
   t.true(half.resources[0]!.right > 0 && half.resources[0]!.other > 0, 'the first leader died in the middle');
 
   const next = make({ isNew: false });
-  next.keeper.start(2);
+  next.reconciler.start(2);
   await fixture.runFor(10_000);
   t.like(await report(), { state: 'waiting for history', resources: [{ right: 150, other: 0 }] });
   t.not(raw('s7'), oldForm);
@@ -106,7 +106,7 @@ test('a new leader finishes an interrupted key rotation, and the old key is drop
   t.not(after.key?.id, before.key?.id);
   t.true(next.cleanIndex() > 0, 'each node removes its older logs');
   t.is((await run(admin.get<Secret>(SECRETS, 's7', PLACE))).data['password'], ENCODED);
-  next.keeper.stop();
+  next.reconciler.stop();
 });
 
 test('an older cluster encrypts nothing until all members support encryption, and then encrypts everything', async (t) => {
@@ -117,15 +117,15 @@ test('an older cluster encrypts nothing until all members support encryption, an
   await create();
   t.true(raw().includes(ENCODED));
   t.is((await report()).state, 'waiting for upgrade');
-  await t.throwsAsync(run(sealing.orders.give({ action: 'rotate' })), { code: 'SEALING_REFUSED' });
+  await t.throwsAsync(run(sealing.admin.submit({ action: 'rotate' })), { code: 'SEALING_REFUSED' });
   setVersion(3);
   await fixture.runFor(6000);
   t.false(raw().includes('password'));
   t.is((await report()).state, 'waiting for history');
-  await run(sealing.orders.give({ action: 'purge' }));
+  await run(sealing.admin.submit({ action: 'purge' }));
   await fixture.runFor(6000);
   t.is((await report()).state, 'done');
-  sealing.keeper.stop();
+  sealing.reconciler.stop();
 });
 
 test('a lagging node never stores a Secret in plain text or with a replaced key', async (t) => {
@@ -135,7 +135,7 @@ test('a lagging node never stores a Secret in plain text or with a replaced key'
   await begin();
   setVersion(3);
   replica.lag();
-  fixture.make().keeper.start(1);
+  fixture.make().reconciler.start(1);
   // The node's own view does not have the key yet, so the write fails its condition and is planned again.
   replica.interfere(() => fixture.runFor(0).then(() => undefined));
   await fixture.runFor(6000);
@@ -143,7 +143,7 @@ test('a lagging node never stores a Secret in plain text or with a replaced key'
   t.false(raw().includes('password'));
   const { key } = await report();
   replica.lag();
-  await run(sealing.orders.give({ action: 'rotate' }));
+  await run(sealing.admin.submit({ action: 'rotate' }));
   await create('later');
   t.false(raw('later').includes(key!.id));
 });
@@ -151,7 +151,7 @@ test('a lagging node never stores a Secret in plain text or with a replaced key'
 test('after a resource is included in encryption, plain text that a lagging node still writes is encrypted within seconds', async (t) => {
   const { sealing, begin, replica, run, report, ...fixture } = sealedFixture();
   await begin();
-  await run(sealing.orders.give({ action: 'include', resource: 'configmaps' }));
+  await run(sealing.admin.submit({ action: 'include', resource: 'configmaps' }));
   await fixture.runFor(5000);
   t.is((await report()).state, 'waiting for history');
   const key = '/registry/core/configmaps/default/late';
@@ -195,10 +195,10 @@ test('an undecryptable Secret is reported by name, does not hide other Secrets, 
   });
   t.deepEqual((await report()).unreadable, ['secrets/default/b', 'secrets/default/c']);
   t.is(lines.filter((line) => line.includes('cannot be read') && line.includes('secrets/default/c')).length, 1);
-  await t.throwsAsync(run(sealing.orders.give({ action: 'remove', object: 'secrets/default/a' })), {
+  await t.throwsAsync(run(sealing.admin.submit({ action: 'remove', object: 'secrets/default/a' })), {
     code: 'SEALING_REFUSED',
   });
-  await run(sealing.orders.give({ action: 'remove', object: 'secrets/default/c' }));
+  await run(sealing.admin.submit({ action: 'remove', object: 'secrets/default/c' }));
   await create('c', 'new');
   t.deepEqual((await report()).unreadable, ['secrets/default/b']);
 });
@@ -218,7 +218,7 @@ test('turning encryption off decrypts everything before older releases are allow
   await begin();
   await create();
   t.not(replica.store.get(ENCRYPTION_MARKER_KEY), undefined);
-  await run(sealing.orders.give({ action: 'off' }));
+  await run(sealing.admin.submit({ action: 'off' }));
   await create('during');
   t.true(raw('during').includes(ENCODED));
   await fixture.runFor(12_000);
@@ -226,14 +226,14 @@ test('turning encryption off decrypts everything before older releases are allow
   t.is((await report()).state, 'off');
   t.is(replica.store.get(ENCRYPTION_MARKER_KEY), undefined);
 
-  await run(sealing.orders.give({ action: 'on' }));
-  await run(sealing.orders.give({ action: 'include', resource: 'configmaps' }));
+  await run(sealing.admin.submit({ action: 'on' }));
+  await run(sealing.admin.submit({ action: 'include', resource: 'configmaps' }));
   const map = { ...secretOf('m'), kind: 'ConfigMap' } as KubeObject;
   await run(admin.create(CONFIG_MAPS, map));
   await fixture.runFor(12_000);
   const text = (key: string): string => new TextDecoder('latin1').decode(replica.store.get(key)?.bytes);
   t.false(raw().includes(ENCODED) || text('/registry/core/configmaps/default/m').includes(ENCODED));
-  await run(sealing.orders.give({ action: 'exclude', resource: 'configmaps' }));
+  await run(sealing.admin.submit({ action: 'exclude', resource: 'configmaps' }));
   await fixture.runFor(12_000);
   t.true(text('/registry/core/configmaps/default/m').includes(ENCODED));
   t.false(raw().includes(ENCODED));
@@ -249,11 +249,11 @@ test('with encryption off, older releases stay blocked while an undecryptable va
   tail[20]! ^= 1;
   const put = { type: 'put' as const, key: secretKey('db'), head: bytes.slice(0, 9), tail };
   replica.apply([{ conditions: [], operations: [put] }]);
-  await run(sealing.orders.give({ action: 'off' }));
+  await run(sealing.admin.submit({ action: 'off' }));
   await fixture.runFor(12_000);
   t.deepEqual((await report()).unreadable, ['secrets/default/db']);
   t.not(replica.store.get(ENCRYPTION_MARKER_KEY), undefined);
-  await run(sealing.orders.give({ action: 'remove', object: 'secrets/default/db' }));
+  await run(sealing.admin.submit({ action: 'remove', object: 'secrets/default/db' }));
   await fixture.runFor(12_000);
   t.is(replica.store.get(ENCRYPTION_MARKER_KEY), undefined);
 });
@@ -261,11 +261,11 @@ test('with encryption off, older releases stay blocked while an undecryptable va
 test("encryption cannot be turned on while the cluster's command version allows older releases", async (t) => {
   const { begin, create, sealing, raw, replica, run, runFor, setVersion } = sealedFixture();
   await begin();
-  await run(sealing.orders.give({ action: 'off' }));
+  await run(sealing.admin.submit({ action: 'off' }));
   await runFor(12_000);
   setVersion(2);
   const message = /command version of the cluster is 2, .*'kontiki cluster-version 3' comes first/;
-  await t.throwsAsync(run(sealing.orders.give({ action: 'on' })), { code: 'SEALING_REFUSED', message });
+  await t.throwsAsync(run(sealing.admin.submit({ action: 'on' })), { code: 'SEALING_REFUSED', message });
   await create();
   t.true(raw().includes(ENCODED));
   t.is(replica.store.get(ENCRYPTION_MARKER_KEY), undefined);
@@ -279,5 +279,5 @@ test("an encryption command that races with another operator's change fails with
       { conditions: [], operations: [putEncryptionRecord(ENCRYPTION_SETTINGS_KEY, { resources: { secrets: true } })] },
     ]);
   });
-  await t.throwsAsync(run(sealing.orders.give({ action: 'rotate' })), { code: 'SEALING_BUSY' });
+  await t.throwsAsync(run(sealing.admin.submit({ action: 'rotate' })), { code: 'SEALING_BUSY' });
 });

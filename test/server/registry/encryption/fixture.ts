@@ -76,11 +76,11 @@ export function sealedFixture(options: Partial<EncryptionAtRestOptions> & { repl
     runFor: (ms: number) => runFor(world, ms),
     setVersion: (version: number) => void (commandVersion = version),
     begin: async () => {
-      sealing.keeper.start(1);
+      sealing.reconciler.start(1);
       await runFor(world, 100);
       await run(createMissingObjects(admin, defaultNamespaceObjects()));
     },
     create: (name = PLACE.name, text = MARKER) => run(admin.create(SECRETS, secretOf(name, text))),
-    report: () => run(sealing.orders.report()),
+    report: () => run(sealing.admin.report()),
   };
 }

@@ -57,7 +57,7 @@ async function bench(t: ExecutionContext, more: Partial<OidcSettings> = {}) {
     ...more,
   };
   const keys = createOidcIssuerKeys({ ...settings, http: issuer.http, clock, log: createSimLog(clock) });
-  const judge = createOidcAuthenticator(settings, { keys, webKeys: createJwtSignatureVerifier(), clock });
+  const judge = createOidcAuthenticator(settings, { keys, jwtVerifier: createJwtSignatureVerifier(), clock });
   const claims = (own: object = {}): object => ({
     iss: issuer.url,
     aud: 'kontiki',

@@ -165,7 +165,7 @@ async function exceedRights(sim: VolumeProcessSim, claim: SimVolumeClaim, agent:
       received: ignore,
       answered: (_node, _id, { type }) => void answers.push(type),
       opened: () => links.send(node, id, { type: 'hello', generation, session: 2 ** 50 }),
-      answererFor: () => async function* () {},
+      contentHandlerFor: () => async function* () {},
       lost: ignore,
       left: ignore,
       asked: ignore,

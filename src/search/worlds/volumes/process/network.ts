@@ -147,7 +147,7 @@ export class SimVolumeNetwork {
       },
       askContent: ({ node, address }, asked) => {
         const server = serverAt(address, node);
-        return this.#exchange(life, server?.life, () => server!.listener.answererFor(caller), asked);
+        return this.#exchange(life, server?.life, () => server!.listener.contentHandlerFor(caller), asked);
       },
       listenLocally: (path, accept) => listenAt(path, { accept }),
       answerLocally: (path, answerer) => listenAt(path, { answerer }),
