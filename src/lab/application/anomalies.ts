@@ -1,5 +1,6 @@
 /**
- * The checkers of a set's history. Each finds one way in which an application can go wrong with its numbers:
+ * Consistency checkers for Jepsen-style set tests, in which clients add unique numbers to an application and read them
+ * all back. Each checker finds one kind of anomaly in the recorded history:
  *
  *   lost        acknowledged, and missing for good
  *   stale       acknowledged, missing in a later read, but still stored

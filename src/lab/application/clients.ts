@@ -1,4 +1,7 @@
-/** The clients of a run. They write, read and probe all the time, and record what they see. */
+/**
+ * The clients of an experiment on an application. They run the user's `write`, `read` and `probe` commands in a loop,
+ * and record each result.
+ */
 import { missingInRead } from './anomalies.ts';
 import { CommandMistakes } from './command-mistakes.ts';
 import { toNumberRanges } from './number-ranges.ts';

@@ -1,9 +1,11 @@
 /**
- * Decides whether every replica that answers has caught up. Pure.
+ * Decides whether every responding replica of the application under test has caught up with the acknowledged writes.
+ * Pure.
  *
  * Nothing tells which replica has answered a read. So it takes a streak of complete reads, long enough to have met each
- * Pod behind a balancer, and a read of each client, since a client may have a server of its own. The numbers asked for are
- * those acknowledged before one fixed moment: a replica that always lags a little gets them, and one that is stuck does not.
+ * Pod behind a balancer, and a read of each client, since a client may have a server of its own. The numbers asked for
+ * are those acknowledged before one fixed moment: a replica that always lags a little gets them, and one that is stuck
+ * does not.
  */
 import { findLostWrites, missingInRead, type ReadAnomaly } from './anomalies.ts';
 import { type ClientHistory, type ClientRead, wasAcknowledgedBefore } from './history.ts';

@@ -1,7 +1,9 @@
 /**
- * An experiment on an application: real programs in a real cluster, under injected faults. This file has its form, and
- * reads it from YAML. Pure.
- * Read next: fault-entries.ts, run.ts (plays one), verdict.ts, text.ts, report.ts; src/lab/real/application/ has the cluster and the client.
+ * An experiment on an application: real programs in a real cluster, under injected faults. Its load comes from clients
+ * (shell commands that write and read numbers) or from visitors (HTTP requests at a fixed rate). This file defines the
+ * experiment's type, and reads it from YAML. Pure.
+ * Read next: fault-entries.ts, run.ts (plays one), verdict.ts, text.ts, report.ts; src/lab/real/application/ has the
+ * cluster and the client.
  */
 import { isScalar } from 'yaml';
 import { type ObjectPatch, patchesInDocuments } from '#src/lab/manifests/patches.ts';

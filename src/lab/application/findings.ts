@@ -1,4 +1,7 @@
-/** Compares what the checkers find in a run with what the experiment expects, and puts it into words. Pure. */
+/**
+ * The findings of an experiment on an application: the anomalies and outages that exceed the file's `expect`. This file
+ * lists and describes them. Pure.
+ */
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import { formatTimelineSeconds } from '../timeline.ts';
 import {

@@ -1,4 +1,7 @@
-/** The lanes of a run's timeline: one for each Pod, and one for each client's writes and reads. Pure. */
+/**
+ * The rows ("lanes") of an application run's timeline chart: one for each Pod, one for each client's writes and reads,
+ * and one for Kontiki's own delays. Pure.
+ */
 import type { TimelineLane } from '../timeline.ts';
 import { findLostWrites, missingInRead } from './anomalies.ts';
 import { type ClientAttempt, endOfAttempt } from './history.ts';

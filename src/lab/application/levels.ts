@@ -1,9 +1,10 @@
 /**
- * Decides whether a client is served as well as before the first fault. Pure.
+ * Decides whether an application has recovered: whether a client's requests succeed as often and as fast as before the
+ * first fault. Pure.
  *
- * One success shows little behind a Service, where each attempt may meet another Pod. So it takes a stretch of attempts that
- * is long enough to have met every Pod. If a failure has followed a success, only a part of the application works. The
- * stretch is then longer, because a long wait has hundreds of stretches, and none of them may be good by luck.
+ * One success shows little behind a Service, where each attempt may meet another Pod. So it takes a stretch of attempts
+ * that is long enough to have met every Pod. If a failure has followed a success, only a part of the application works.
+ * The stretch is then longer, because a long wait has hundreds of stretches, and none of them may be good by luck.
  */
 import { quantileOfSorted } from '../measurement/statistics.ts';
 import type { ClientAttempt } from './history.ts';

@@ -1,9 +1,9 @@
 /**
- * Watches whether an application's Pods stay up. One look is not enough: a container without a readiness probe is ready
+ * Watches whether an application's Pods stay up. One poll is not enough: a container without a readiness probe is ready
  * while it loads, also if it exits at the end of every load.
  *
- * The members are the Pods that the faults name, and the bystanders: those beside them that had run without a restart
- * until the first fault. A bystander may become unready, as a former leader does, but must not keep exiting.
+ * It watches the Pods that the faults name, and the bystanders: the other Pods beside them that had run without a
+ * restart until the first fault. A bystander may become unready, as a former leader does, but must not keep exiting.
  */
 import { namesPods } from '#src/base/fault-request.ts';
 import { faultTargetNodeOf } from '#src/base/fault-targets.ts';

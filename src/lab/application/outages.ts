@@ -1,4 +1,6 @@
-/** The longest time without a success after each fault. Pure. */
+/**
+ * Measures the outage that each fault caused in an application: the longest time without a successful request. Pure.
+ */
 import { endOfAttempt } from './history.ts';
 import { stalledMsIn } from './stalls.ts';
 import type { ApplicationRun } from './testbed.ts';

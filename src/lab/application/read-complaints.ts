@@ -1,7 +1,7 @@
 /**
- * Tells a `read` that has failed with exit code 0, as `client | sort` does, from one that has found no number. Only stderr
- * shows the difference. But some clients print a warning or a progress meter there every time, and their wrong answers must
- * still count. So a complaint is a word on stderr that no good read has printed.
+ * Distinguishes a client's `read` command that failed with exit code 0, as `client | sort` does, from one that returned
+ * an empty result. Only stderr shows the difference. But some clients print a warning or a progress meter there every
+ * time, and their wrong answers must still count. So a complaint is a word on stderr that no good read has printed.
  */
 const USUAL_WORDS_MAX = 10_000;
 

@@ -1,4 +1,7 @@
-/** What `lab try` knows about the clients in cluster-config/experiments/clients/, and about their usual servers. Pure. */
+/**
+ * The ready-made clients in cluster-config/experiments/clients/, as `lab try` needs them: which server images each
+ * fits, and which environment variables configure those. Pure.
+ */
 
 export interface ReadyClient {
   /** Matches the last part of the name of a server's image. */

@@ -1,6 +1,7 @@
 /**
- * Draws the records of crash states for the HTML report. The axis counts steps and not seconds, since only their order
- * matters. The states of a cut stand right after its last step. Pure.
+ * The chart of a crash-consistency test in the HTML report: the recorded file changes and flushes, and the result of
+ * each simulated power cut. The axis counts steps and not seconds, since only their order matters. The disk states of a
+ * power cut are drawn right after the last step before it. Pure.
  */
 import {
   type Drawing,

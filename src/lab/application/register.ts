@@ -1,12 +1,13 @@
 /**
- * The checker of a register's history: whether it is linearizable. The search is the simulator's own. Pure.
+ * The linearizability checker for an application that is tested as a read/write register. It uses the simulator's
+ * search for a linearization. Pure.
  *
  * That search takes a few hundred operations, and a run has tens of thousands. But each number is written only once.
  * Call a write together with the reads of its number a cluster. Gibbons and Korach ("Testing shared memories", 1997)
- * showed that such a history is linearizable unless a read ends before its write begins, or two clusters contradict each
- * other, which depends only on the earliest end and the latest beginning in each. So it is enough to search windows in
- * which every two clusters that overlap in time meet once, and to keep two reads of each. Leaving out whole clusters or
- * single reads never makes a linearizable history wrong, so a window that fails is a true finding.
+ * showed that such a history is linearizable unless a read ends before its write begins, or two clusters contradict
+ * each other, which depends only on the earliest end and the latest beginning in each. So it is enough to search
+ * windows in which every two clusters that overlap in time meet once, and to keep two reads of each. Leaving out whole
+ * clusters or single reads never makes a linearizable history wrong, so a window that fails is a true finding.
  */
 import { checkLinearizable, type HistoryOperation, type SequentialModel } from '#src/sim/linearizability.ts';
 import { type ClientAttempt, type ClientHistory, type ClientRead, endOfAttempt } from './history.ts';

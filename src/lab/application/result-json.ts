@@ -1,4 +1,4 @@
-/** The result of one run as `--json` has it, and as it is saved after a failure. Pure. */
+/** The JSON form of an application run's result, which `--json` prints and a failed run saves. Pure. */
 import type { LabVerdict } from '../verdict/verdict.ts';
 import type { ApplicationExperiment } from './experiment.ts';
 import { listApplicationFindings, lostByFault } from './findings.ts';

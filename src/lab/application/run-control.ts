@@ -1,4 +1,7 @@
-/** What all activities of one run share: their waits, the progress that those show, and the run's early end. */
+/**
+ * The cancellation and waiting that all concurrent tasks of an application run share: polling with time limits,
+ * progress messages, and stopping the run early.
+ */
 import { KontikiError } from '#src/base/errors.ts';
 import type { ApplicationTestbed } from './testbed.ts';
 import { stalledMsIn } from './stalls.ts';

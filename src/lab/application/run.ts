@@ -1,7 +1,7 @@
 /**
- * Plays one variant of an application experiment. Clients write the numbers 1, 2, 3 … all the time, and visitors send
- * requests. After each fault the run waits until the application works as before, and reads the numbers back. It records,
- * and leaves the judging to verdict.ts, which it asks only whether to go on.
+ * Runs one variant of an experiment on an application. Clients write the numbers 1, 2, 3 … all the time, and a load
+ * generator (the "visitors") sends HTTP requests. After each fault the run waits until the application works as before,
+ * and reads the numbers back. It only records: verdict.ts judges, and is asked during the run only whether to continue.
  * Read next: clients.ts, service/visitors.ts, overlapping-faults.ts, members.ts, levels.ts, convergence.ts, history.ts.
  */
 import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';

@@ -1,4 +1,7 @@
-/** Draws the faults of a run from its seed, and writes a schedule down. All variants get the same. Pure. */
+/**
+ * The fault schedule of an application run: the order and timing of its faults, drawn from the seed, and its YAML form.
+ * All variants get the same schedule. Pure.
+ */
 import { stringify } from 'yaml';
 import { createPrng } from '#src/sim/random.ts';
 import type { ApplicationExperiment } from './experiment.ts';

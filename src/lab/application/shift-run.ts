@@ -1,4 +1,4 @@
-/** Moves the times of a run from the testbed's clock to its own. Pure. */
+/** Shifts all timestamps of a recorded application run, so that they count from the start of the run. Pure. */
 import type { ApplicationRun, InjectedFault } from './testbed.ts';
 
 export function shiftRun(run: ApplicationRun, zeroMs: number): ApplicationRun {

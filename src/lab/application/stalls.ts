@@ -1,7 +1,7 @@
 /**
- * The times in which Kontiki itself did not answer. A client's command travels through the node and the container engine,
- * and the node also serves DNS and updates Services. So nothing that is slow or fails in such a time is held against the
- * application. Pure.
+ * A stall is a period of an experiment in which Kontiki itself did not answer. A client's command travels through the
+ * node and the container engine, and the node also serves DNS and updates Services. So nothing that is slow or fails in
+ * such a time is held against the application. Pure.
  * Read next: src/lab/real/application/stall-meter.ts (measures them).
  */
 

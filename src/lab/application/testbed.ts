@@ -1,4 +1,7 @@
-/** What a run of an application experiment needs from its cluster, and what it records. */
+/**
+ * The interface through which an application experiment uses its cluster (the "testbed"), and the types of what a run
+ * records.
+ */
 import type { ObjectPatch } from '#src/lab/manifests/patches.ts';
 import type { PodFaultEffect } from '#src/base/pod-faults.ts';
 import type { ApplicationFaultEntry } from './fault-entries.ts';

@@ -1,8 +1,8 @@
 /**
  * Turns a run of an application experiment into the evidence for its verdict. Pure.
  *
- * "Failed" needs a sound instrument, and "passed" needs evidence that every fault of the file has reached the
- * application. Whatever lacks these is not judged.
+ * "Failed" requires that Kontiki itself worked during the run, and "passed" requires evidence that every fault of the
+ * file has reached the application. Otherwise the outcome is "not judged".
  */
 import type { CheckCount } from '#src/sim/check.ts';
 import { formatPodFaultEffect } from '#src/base/pod-faults.ts';

@@ -1,5 +1,6 @@
 /**
- * The changes of a manifest that help against the usual faults, and what to say where none does. Pure.
+ * The catalogue of manifest changes, such as a second replica, that help a service survive the default faults, and the
+ * advice where none does. Pure.
  * Read next: src/lab/application/service/fix-search.ts (tries them).
  */
 import { controllerOf, type KubeObject } from '#src/api/object.ts';

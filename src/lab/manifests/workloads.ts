@@ -1,4 +1,6 @@
-/** Groups the Pods of an application into workloads, by their top owner. No Pod is in none. Pure. */
+/**
+ * Groups the Pods of an application into workloads, by their top-level owner. Every Pod belongs to a workload. Pure.
+ */
 import { controllersOfPod, isSparedFromFaults } from '#src/api/fault-target-pods.ts';
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

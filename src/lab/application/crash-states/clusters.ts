@@ -1,9 +1,10 @@
 /**
- * Shares the states of a record among clusters, since one Pod's start uses about one core.
+ * Distributes crash states (disk contents that a power cut could leave) for testing among several clusters, since one
+ * Pod's start uses about one core.
  *
- * The first cluster has made the record. A spare one has other Pod names, addresses and generated Secrets, on which a state
- * may depend. So a spare can show that a state is good, but each new finding comes from the first cluster: a spare hands
- * back what it cannot settle. Its own failure costs only time.
+ * The first cluster has recorded the disk writes. A spare one has other Pod names, addresses and generated Secrets, on
+ * which a state may depend. So a spare can show that a state is good, but each new finding comes from the first
+ * cluster: a spare hands back what it cannot settle. Its own failure costs only time.
  */
 import { errorMessageOf } from '#src/base/errors.ts';
 import type { RecoveryJudge } from './recovery.ts';

@@ -1,9 +1,10 @@
 /**
- * Gives an application the states that a power cut could leave. It records a run for each timing of the kernel, from the
- * application's first start on blank claims, and starts the Pod anew on each different state of those records. Aimed
- * damage follows, if it is asked for.
- * Owns: the order of the steps, and the controls that come before any finding.
- * Read next: record.ts (the model), states.ts and damage.ts (the states), rounds.ts and recovery.ts (judge them), verdict.ts.
+ * A crash-consistency test of an application. A crash state is what a power cut could leave on its disks. The test
+ * records the disk writes of one run for each timing of the file system's commits, from the application's first start
+ * on blank volumes, and restarts the Pod on each distinct crash state. On request it then injects targeted disk damage.
+ * Owns: the order of the steps, and the control runs that come before any finding.
+ * Read next: record.ts (the model), states.ts and damage.ts (the states), rounds.ts and recovery.ts (judge them),
+ * verdict.ts.
  */
 import type { JournalCommits } from '#src/base/crash-states.ts';
 import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';

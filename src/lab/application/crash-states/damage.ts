@@ -1,6 +1,6 @@
 /**
- * Finds states with aimed damage: a torn sector, or a flipped bit. Both hit only the data of files. Damage to ext4's own
- * metadata would test the file system, and not the application. Pure.
+ * Generates disk states with targeted corruption for a crash-consistency test: a torn sector, or a flipped bit. Both
+ * hit only the data of files. Damage to ext4's own metadata would test the file system, and not the application. Pure.
  */
 import { DISK_BLOCK_BYTES } from '#src/base/crash-states.ts';
 import { fileFinderOf, fingerprintOfFiles, listDiskFiles } from './files.ts';

@@ -1,7 +1,7 @@
 /**
- * Makes the state for one failed write or flush of the disk. A failed request changes what the application does next, so no
- * state of the first record shows it. Each needs a run of its own, which goes on from the end of that record, and ends with
- * a cut that keeps nothing unflushed.
+ * Produces the disk state that follows one failed write or flush (an injected I/O error). The error changes what the
+ * application does next, so the fault-free recording cannot show it. Each error needs a run of its own, which continues
+ * from the end of that recording, and ends with a power cut that drops all unflushed writes.
  */
 import { runEndError } from '../run-control.ts';
 import { listDiskFiles } from './files.ts';

@@ -1,4 +1,7 @@
-/** What an application would find on its disks: the files of a state, and how those of two states differ. Pure. */
+/**
+ * The files that an application would find on its disks after a power cut: their listing, and how two listings differ.
+ * Pure.
+ */
 import { DISK_BLOCK_BYTES } from '#src/base/crash-states.ts';
 import { isKontikiError } from '#src/base/errors.ts';
 import { counted } from '../findings.ts';

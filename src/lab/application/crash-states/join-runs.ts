@@ -1,4 +1,6 @@
-/** Joins runs that have each judged one record, so that they get one verdict. Pure. */
+/**
+ * Merges the runs of a crash-consistency test that have each covered one recording, so that they get one verdict. Pure.
+ */
 import { type CrashStateCheck, type CrashStatesRun, createCrashStatesRun } from './testbed.ts';
 
 /** `missing` says why the runs are not all. Their findings stand then, but they cannot pass. */

@@ -1,8 +1,8 @@
 /**
- * Tells a library's failure from a server that is still starting. A library opens its files anew in each command, so if it
- * keeps giving one error, no wait will help. A server's client also repeats its error while the server recovers. So the
- * commands must run in the application's own container, none may ever have had to be repeated, and the error must not
- * speak of anything that passes.
+ * Decides whether a client's repeated error after a simulated crash is permanent. An embedded database (a library)
+ * reopens its files in each command, so if it keeps giving one error, waiting will not help. But a server's client also
+ * repeats its error while the server recovers. So the commands must run in the application's own container, none may
+ * ever have needed a retry, and the error must not mention a transient condition.
  */
 import type { ClientCommandResult } from '../testbed.ts';
 

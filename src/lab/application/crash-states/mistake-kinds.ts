@@ -1,8 +1,9 @@
 /**
- * Names the known kind of mistake that a bad state shows, where the record has evidence for it. No verdict depends on that.
- * A missing sync shows in the record itself. Any other kind is read from the last change before the cut, which may be
- * innocent. So it is named only if the application recovers from the state just before that change.
- * Each kind has a program in cluster-config/experiments/crash-states/catalogue. Pure.
+ * Classifies a failed recovery from a power cut as a known kind of crash-consistency bug, where the recorded disk
+ * writes give evidence for it. No verdict depends on that. A missing sync shows in the recording itself. Any other kind
+ * is inferred from the last change before the cut, which may be innocent. So it is named only if the application
+ * recovers from the state just before that change. Each kind has a program in
+ * cluster-config/experiments/crash-states/catalogue. Pure.
  */
 import { DISK_BLOCK_BYTES, type JournalCommits } from '#src/base/crash-states.ts';
 import { isZeros, listFileChanges } from './file-changes.ts';

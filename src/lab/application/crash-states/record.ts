@@ -1,6 +1,7 @@
 /**
- * The record of one run: what the kernel wrote to the Pod's disks, its flushes, and the client's writes between them, in
- * one order. A cut is a moment in the record, and leaves one of several states of the disks. Pure.
+ * A record is the I/O trace of one run of an application: the kernel's writes and flushes to the Pod's disks, and the
+ * client's writes between them, in one order. A cut is a point in the record at which the power could fail, and leaves
+ * one of several states of the disks. Pure.
  */
 import { assert } from '#src/base/errors.ts';
 

@@ -1,4 +1,7 @@
-/** Records the application while the client writes: from its first start on blank disks, or with one request that fails. */
+/**
+ * Records an application's disk writes and flushes while a client writes to it: from its first start on blank disks, or
+ * with one injected I/O error.
+ */
 import { type DiskHolds, HELD_FLUSHES_MAX, type JournalCommits, type TakenDiskEvents } from '#src/base/crash-states.ts';
 import { assert } from '#src/base/errors.ts';
 import { CommandMistakes } from '../command-mistakes.ts';

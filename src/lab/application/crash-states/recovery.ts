@@ -1,13 +1,15 @@
 /**
- * Starts the application on one state of its disks, and judges it by the client's commands: it must take a new write, and
- * one read must then have every number that was acknowledged before the cut.
+ * Checks that an application recovers from a power cut. It is started on one possible state of its disks, and must
+ * accept a new write. One read must then return every number that the client had written and seen acknowledged before
+ * the cut.
  *
  * The new write comes first for two reasons. It shows that the application has finished its recovery, so that an empty
  * answer of one that is still loading is not taken for a loss. And it lets `write` create a table that an early cut has
  * left out, so that `read` needs no case for that.
  *
- * But a write can also repair what the cut has lost, such as a pointer to the last record. So one read comes before it. If
- * only that read is wrong, `judgeWithoutWrite` tells an application that was still loading from one that needed the write.
+ * But a write can also repair what the cut has lost, such as a pointer to the last record. So one read comes before it.
+ * If only that read is wrong, `judgeWithoutWrite` tells an application that was still loading from one that needed the
+ * write.
  */
 import type { JournalCommits } from '#src/base/crash-states.ts';
 import type { ApplicationExperiment } from '../experiment.ts';

@@ -1,4 +1,7 @@
-/** Plays the states of one kind. It confirms and describes the first bad state of each cause, and counts the others. */
+/**
+ * A round of a crash-consistency test tries all chosen disk states of one kind, such as power cuts or torn sectors. It
+ * confirms and describes the first failing state of each cause, and counts the others.
+ */
 import type { JournalCommits } from '#src/base/crash-states.ts';
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import { type ApplicationExperiment, causeInVariant } from '../experiment.ts';

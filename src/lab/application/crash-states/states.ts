@@ -1,9 +1,10 @@
 /**
- * Finds the different states that the cuts of a record can leave, and chooses a sample if there are too many. Pure.
+ * Enumerates the distinct disk states that a power cut at any point of a recorded I/O trace can leave, and chooses a
+ * sample if there are too many. Pure.
  *
- * The model is a disk with a volatile cache. What a flush has covered is durable. Of the blocks written since, any subset
- * may have been stored, each as a whole. Nothing else happens: reordering across a flush would blame an application that
- * has synced correctly.
+ * The model is a disk with a volatile cache. What a flush has covered is durable. Of the blocks written since, any
+ * subset may have been stored, each as a whole. Nothing else happens: reordering across a flush would blame an
+ * application that has synced correctly.
  */
 import type { Prng } from '#src/sim/random.ts';
 import { listFileChanges } from './file-changes.ts';

@@ -1,4 +1,7 @@
-/** The subsets of a cut's unflushed writes that a disk may have stored, each with the files that it leaves. Pure. */
+/**
+ * Enumerates the subsets of unflushed writes that a disk may have stored at a power cut, each with the files that it
+ * leaves. Pure.
+ */
 import { assert } from '#src/base/errors.ts';
 import type { Prng } from '#src/sim/random.ts';
 import { type DiskFiles, listDiskFiles, listFilesOfDisk } from './files.ts';

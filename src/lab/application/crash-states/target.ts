@@ -1,4 +1,4 @@
-/** Waits for the Pods of an experiment's target to be installed. */
+/** Waits until the Pods that a crash-consistency test targets exist and are ready. */
 import { runEndError } from '../run-control.ts';
 import { APPLICATION_START_MS } from '../run.ts';
 import type { RecoveryJudge } from './recovery.ts';

@@ -1,4 +1,6 @@
-/** What an experiment on crash states needs from its cluster, and what it finds. */
+/**
+ * The interface through which a crash-consistency test uses its cluster (the "testbed"), and the types of its results.
+ */
 import type {
   CrashStatesTarget,
   DiskHolds,

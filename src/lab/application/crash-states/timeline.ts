@@ -1,4 +1,7 @@
-/** A record at the level of files: what happened to the files, in order, and how each tried state has fared. All is JSON. */
+/**
+ * A recorded I/O trace at the level of files: the changes of the files in order, and the result of each disk state that
+ * was tested. It is plain JSON.
+ */
 
 /** A change of a file, as it reached the disk. `extend` makes a file longer, and the new part reads as zeros. */
 export interface FileChange {

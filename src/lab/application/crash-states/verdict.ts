@@ -1,4 +1,4 @@
-/** Judges a run on crash states, and says what was tried. Pure. */
+/** The verdict of a crash-consistency test, with a summary of the disk states that were tried. Pure. */
 import { JOURNAL_COMMITS } from '#src/base/crash-states.ts';
 import type { CheckCount } from '#src/sim/check.ts';
 import { decideVerdict, type LabEvidence, type LabFinding, type LabVerdict } from '../../verdict/verdict.ts';

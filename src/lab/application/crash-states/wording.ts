@@ -1,4 +1,7 @@
-/** Describes a state for the person who has to debug it: the moment of its cut, what was in flight, and its files. Pure. */
+/**
+ * Describes a disk state after a power cut for the person who has to debug it: when the power failed, which writes were
+ * in flight, and the resulting files. Pure.
+ */
 import type { JournalCommits, TakenDiskEvents } from '#src/base/crash-states.ts';
 import { counted } from '../findings.ts';
 import { compareDiskFiles, type DiskFiles, fileFinderOf, type FilePlace } from './files.ts';

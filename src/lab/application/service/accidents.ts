@@ -1,7 +1,7 @@
 /**
- * The default goal for an accident: a crash, a freeze or a power cut. Nothing announces one, so no service can save the
- * requests that are on their way to its victim. A well-made one keeps serving the others, and soon stops using the victim.
- * Pure.
+ * The default availability goal for an "accident", an unplanned fault: a crash, a freeze or a power cut. Nothing
+ * announces one, so no service can save the requests that are on their way to the affected Pod. A well-made one keeps
+ * serving the others, and soon stops using that Pod. Pure.
  */
 import { formatTimelineSeconds } from '../../timeline.ts';
 import { type ApplicationFaultEntry, withOverlappingFaults } from '../fault-entries.ts';

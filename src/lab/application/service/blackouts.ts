@@ -1,6 +1,7 @@
 /**
- * The control of the usual faults. All Pods of a workload are frozen for a moment. If no request fails or slows, these
- * visitors do not depend on it, and it would pass any fault.
+ * A blackout is a control experiment that freezes all Pods of a workload for a moment, before the default faults are
+ * injected. If no request fails or slows, the generated load does not depend on that workload, and it would pass any
+ * fault.
  */
 import { quantileOfSorted } from '../../measurement/statistics.ts';
 import type { Visit } from '../history.ts';

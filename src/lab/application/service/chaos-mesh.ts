@@ -1,6 +1,7 @@
 /**
- * Reads the objects of Chaos Mesh as entries of an experiment's `faults`. They get no injector of their own: each is a row of
- * the table of faults. A field that only refines a fault is named if it has no counterpart; any other refuses its object. Pure.
+ * Reads the objects of Chaos Mesh as entries of an experiment's `faults`. They get no injector of their own: each maps
+ * to one of Kontiki's own kinds of fault. A field that only refines a fault is named if it has no counterpart; any
+ * other refuses its object. Pure.
  */
 import { sumDurationMs } from '#src/base/durations.ts';
 import { ALL_PODS_TARGET } from '#src/base/fault-targets.ts';

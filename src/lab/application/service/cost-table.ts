@@ -1,4 +1,4 @@
-/** The table of what each fault has cost the visitors. Pure. */
+/** Formats the table of each fault's impact on the HTTP requests to a service under test. Pure. */
 import { escapeMarkup } from '../../drawing.ts';
 import { formatTimelineSeconds } from '../../timeline.ts';
 import type { ApplicationExperiment } from '../experiment.ts';

@@ -1,9 +1,10 @@
 /**
- * What each fault has cost the visitors, and whether that is within the goal. Pure.
+ * The cost of a fault is its impact on the HTTP requests to a service under test: failures and latency. This file
+ * computes it, and decides whether it is within the experiment's goal. Pure.
  *
- * No delay of Kontiki's own may count against the service, and none may hide its failure. So each goal is tested twice. It
- * is missed if it fails with every disturbed request taken as good, and met if it holds with all of them taken as bad.
- * In between, the fault is not judged.
+ * No delay of Kontiki's own may count against the service, and none may hide its failure. So each goal is tested twice.
+ * It is missed if it fails with every disturbed request taken as good, and met if it holds with all of them taken as
+ * bad. In between, the fault is not judged.
  */
 import { endOfAttempt, type Visit } from '../history.ts';
 import { type Stall, stalledMsIn } from '../stalls.ts';

@@ -1,4 +1,7 @@
-/** Follows a failed run with the search for fixes: plays its trials in the same cluster, and saves the patch. */
+/**
+ * After a service has failed an experiment, runs the search for manifest changes that fix it (fix-search.ts) in the
+ * same cluster, and saves them as a patch.
+ */
 import { errorMessageOf } from '#src/base/errors.ts';
 import type { ApplicationExperiment, ApplicationVariant } from '../experiment.ts';
 import { counted, isFindingOfVisitors, listOpenFindings } from '../findings.ts';

@@ -1,6 +1,7 @@
 /**
- * Looks for the fixes that make the faults of a run pass, in that run's cluster. In each round, every workload with a fault
- * that is still open gets one more fix, and those faults are played again. A fix stays only if it has helped.
+ * Searches for manifest changes ("fixes") with which a service survives the faults that it has failed, in the cluster
+ * of the failed run. In each round, every workload that still fails a fault gets one more fix, and those faults are
+ * injected again. A fix stays only if it has helped.
  * Read next: src/lab/manifests/fixes.ts (what is tried), fix-text.ts.
  */
 import { emptyPatchOf, mergePatches, type ObjectPatch } from '#src/lab/manifests/patches.ts';

@@ -1,4 +1,4 @@
-/** Presents the fixes that were tried, as lines and as a patch. Pure. */
+/** Formats the manifest changes that were tried to make a service survive its faults, as text and as a patch. Pure. */
 import { stringify } from 'yaml';
 import { mergePatches, type ObjectPatch } from '#src/lab/manifests/patches.ts';
 import { alignColumns } from './cost-table.ts';

@@ -1,4 +1,4 @@
-/** Decides whether one play of a fault is too little for a verdict. Pure. */
+/** Decides whether a fault must be injected into a service again, because one result is inconclusive. Pure. */
 import { stopsPods } from '../schedule.ts';
 import type { ApplicationRun } from '../testbed.ts';
 import { costOfFault, hasAccidentGoal, isCloseCall } from './costs.ts';

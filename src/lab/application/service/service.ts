@@ -1,7 +1,9 @@
 /**
- * A service as its visitors see it: requests at a fixed rate, and a goal for their successes and latency. This file has the
- * field `visitors` of an experiment, and its part of `expect`. Pure.
- * Read next: visitors.ts (their part in a run), costs.ts (judges each fault), src/lab/real/application/load-generator.js.
+ * An availability test of an HTTP service. Its "visitors" are a load generator that sends requests at a fixed rate, and
+ * its goal sets their success rate and latency. This file has the field `visitors` of an experiment, and its part of
+ * `expect`. Pure.
+ * Read next: visitors.ts (their part in a run), costs.ts (judges each fault),
+ * src/lab/real/application/load-generator.js.
  */
 import type { YamlField } from '../../fields.ts';
 

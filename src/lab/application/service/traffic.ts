@@ -1,6 +1,7 @@
 /**
- * Tells which Pods serve the visitors, directly or for another Pod. It compares the packets that a Pod receives with what
- * its workload receives without visitors, since probes and replication go on all the time.
+ * Detects which Pods serve an experiment's HTTP load, directly or as the backend of another Pod. It compares the
+ * packets that a Pod receives with what its workload receives without that load, since probes and replication go on all
+ * the time.
  * Read next: src/node/faults/traffic.ts (the counters).
  */
 import type { FaultRequest } from '#src/base/fault-request.ts';

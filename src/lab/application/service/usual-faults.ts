@@ -1,4 +1,4 @@
-/** The faults of an experiment that names none: what happens to every workload sooner or later. Pure. */
+/** The default faults, for an experiment that names none: what happens to every workload sooner or later. Pure. */
 import { YamlSource } from '../../fields.ts';
 import { type ApplicationFaultEntry, readFaultEntries } from '../fault-entries.ts';
 import { type ApplicationWorkload, targetOfWorkload } from '#src/lab/manifests/workloads.ts';

@@ -1,4 +1,4 @@
-/** The workloads that get the usual faults, in a run whose file names none. */
+/** Selects the workloads into which the default faults are injected, if an experiment's file names no faults. */
 import { type ApplicationWorkload, labelOfWorkload } from '#src/lab/manifests/workloads.ts';
 import type { ApplicationFaultEntry } from '../fault-entries.ts';
 import { type RunControl, runEndError } from '../run-control.ts';

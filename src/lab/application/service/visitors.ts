@@ -1,4 +1,7 @@
-/** The visitors of a run: it starts them, measures the baseline, and keeps their requests. */
+/**
+ * The HTTP load ("visitors") of one run against a service: starts the generator, measures the fault-free baseline, and
+ * keeps the result of each request.
+ */
 import { assert } from '#src/base/errors.ts';
 import type { Visit } from '../history.ts';
 import type { AttemptSeries } from '../levels.ts';
