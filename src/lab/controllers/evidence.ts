@@ -1,4 +1,7 @@
-/** Turns what an experiment on a controller has observed into the one verdict. Pure. */
+/**
+ * Converts the observations of a fault-injection experiment on a controller into the verdict format of all experiments.
+ * Pure.
+ */
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import { decideVerdict, type ExaminedCase, type LabFinding, type LabVerdict } from '#src/lab/verdict/verdict.ts';
 import type { ControllerVariant } from './experiment.ts';

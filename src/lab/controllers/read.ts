@@ -1,4 +1,6 @@
-/** Reads the fields that a story has in addition if it names a `controller`. */
+/**
+ * Parses an experiment on a controller: the fields that a scenario's file has in addition if it names a `controller`.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import { type YamlField, YamlSource } from '#src/lab/fields.ts';
 import { readFilePath, type StoryFiles } from '#src/lab/story/read-manifests.ts';

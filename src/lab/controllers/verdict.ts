@@ -1,4 +1,6 @@
-/** The observations of a controller experiment, and why they may be inconclusive. evidence.ts hands them in. */
+/**
+ * The observations of a controller experiment, and why they may be inconclusive. evidence.ts turns them into a verdict.
+ */
 import type { CheckCount } from '#src/sim/check.ts';
 import type { PlannedControllerFault } from './faults.ts';
 import type { FaultFreeRunDisagreement } from './reference.ts';

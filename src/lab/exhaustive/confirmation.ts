@@ -1,4 +1,7 @@
-/** Chooses the faults, places and checks on a cluster that correspond to a finding of the search. Pure. */
+/**
+ * Plans how to reproduce a finding of the model checker on a real cluster: the corresponding faults, injection points
+ * and checks. Pure.
+ */
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import { CONTROLLER_FAULT_KINDS, type ControllerFaultKind } from '#src/lab/controllers/experiment.ts';
 import type { PlannedControllerFault } from '#src/lab/controllers/faults.ts';

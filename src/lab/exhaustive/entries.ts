@@ -1,9 +1,11 @@
 /**
- * Sorts all that a search finds about a user's reconciler into entries: one for each object and cause. Pure.
+ * Groups the violations that the model checker finds in a user's reconciler into "entries": one for each object and
+ * cause. Pure.
  *
- * A user who acts earlier tells another story, whose end may rightly differ from the calm run's. So a run that has only such
- * changes of timing is a control. Its differences are notes, unless an update was lost, and they excuse the same differences
- * in a run that also has a fault or a stale cache. A control has fewer deviations than that run, and so is played before it.
+ * Runs are compared with the calm run, which has no faults, no stale caches and no early steps. If the user acts
+ * earlier, the final state may rightly differ. So a run that has only such changes of timing is a control. Its
+ * differences are notes, unless an update was lost, and they excuse the same differences in a run that also has a fault
+ * or a stale cache. A control has fewer deviations than that run, and so is played before it.
  * Read next: entry-text.ts; src/search/model-checker/reconciler/end-comparison.ts (what a lost update is).
  */
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';

@@ -1,4 +1,7 @@
-/** The full search of a story with a user's reconciler. It goes on after a finding, and has its control too (entries.ts). */
+/**
+ * The exhaustive state search for a user's reconciler. It continues after a violation, and also searches a control
+ * graph without faults and stale caches (entries.ts).
+ */
 import type { StoryModel } from '#src/search/model-checker/model.ts';
 import type { ActorsState } from '#src/search/model-checker/state.ts';
 import type { ActorStep } from '#src/search/model-checker/steps.ts';

@@ -1,4 +1,7 @@
-/** Begins and ends the search of a user's reconciler, whose findings are entries. */
+/**
+ * Creates the collection of grouped findings (entries.ts) for model checking a user's reconciler, and turns it into the
+ * outcome at the end.
+ */
 import type { StoryOutcome } from '#src/lab/story/verdict.ts';
 import type { ActorStory } from '#src/search/model-checker/story.ts';
 import { type EntryWitness, FindingEntries, type FindingEntry } from './entries.ts';

@@ -1,4 +1,7 @@
-/** Tells the entries of a search so that each fits one screen, and saves each with its whole trace. */
+/**
+ * Formats the model checker's findings about a user's reconciler so that each fits one screen, and saves each with its
+ * whole trace.
+ */
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import type { StoryModel } from '#src/search/model-checker/model.ts';
 import { StoryRun } from '#src/search/model-checker/run.ts';

@@ -1,4 +1,7 @@
-/** The search as an engine of stories: it plays whole runs and visits all states (levels.ts), or takes a sample. */
+/**
+ * Runs the model checker (src/search/model-checker/) on a story, a scripted scenario of API writes and allowed faults.
+ * It runs the story to its end in many orders and visits all states (levels.ts), or samples random orders.
+ */
 import { isKontikiError } from '#src/base/errors.ts';
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import type { StoryOutcome } from '#src/lab/story/verdict.ts';

@@ -1,4 +1,6 @@
-/** Says how far the search of a story has got, and what to do if that is not far enough for a pass. Pure. */
+/**
+ * Describes how many runs or states the model checker has covered, and what to do if that is too few for a pass. Pure.
+ */
 import type { StoryTally } from '#src/search/model-checker/tally.ts';
 import type { WholeRuns } from '#src/search/model-checker/whole-runs/whole-runs.ts';
 import { GRAPH_STATES_MAX } from '#src/search/graph.ts';

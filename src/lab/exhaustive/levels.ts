@@ -1,4 +1,7 @@
-/** Decides how far the search of a story goes: whole runs with ever more deviations, and the full search as the last level. */
+/**
+ * Decides how deep the model checker searches. Level N has every complete run with N deviations (such as a fault, a
+ * slow cache or an early step) from the fault-free order. The last level visits all states.
+ */
 import type { StoryModel } from '#src/search/model-checker/model.ts';
 import type { ActorStep } from '#src/search/model-checker/steps.ts';
 import { describeDeviation, isFaultStep } from '#src/search/model-checker/whole-runs/deviations.ts';

@@ -1,4 +1,7 @@
-/** Plays several runs of a live reconciler at once if the search would mostly wait for it, as for one that sleeps or starts slowly. */
+/**
+ * Parallelizes the model checker's runs of a stateful reconciler, if it would mostly wait for the reconciler's process,
+ * as for one that sleeps or starts slowly.
+ */
 import type { StoryModel } from '#src/search/model-checker/model.ts';
 import type { Player } from '#src/search/model-checker/whole-runs/whole-runs.ts';
 

@@ -1,4 +1,7 @@
-/** The search for a reconciler that keeps state or depends on chance: whole runs in live processes, and no proof. */
+/**
+ * Checks a reconciler that keeps state or is not deterministic, so that its results cannot be memoized. Each run goes
+ * from start to end against a long-lived ("live") process, and a pass is no proof.
+ */
 import type { StoryOutcome } from '#src/lab/story/verdict.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';
 import type { StoryModel } from '#src/search/model-checker/model.ts';

@@ -1,4 +1,7 @@
-/** Makes a story of the search out of an experiment on a controller that has `reconcile`, and gives its verdict. Pure. */
+/**
+ * Converts an experiment on a controller that has `reconcile` into the model checker's input, and gives its verdict.
+ * Pure.
+ */
 import { createDifferenceFilter, describeIdleIgnores } from '#src/lab/controllers/excuses.ts';
 import type { ControllerExperiment, ControllerVariant } from '#src/lab/controllers/experiment.ts';
 import { FaultFreeReferenceRuns } from '#src/lab/controllers/reference.ts';

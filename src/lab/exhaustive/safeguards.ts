@@ -1,4 +1,7 @@
-/** `kontiki sim --search --exhaustive --safeguards`: which guarantee needs which safeguard. */
+/**
+ * `kontiki sim --search --exhaustive --safeguards`: switches off each safeguard of the controller runtime in turn, such
+ * as fencing, and tabulates which guarantees then break.
+ */
 import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';
 import type { SimEvidence } from '#src/lab/simulated/seed-evidence.ts';
 import type { ActorStory } from '#src/search/model-checker/story.ts';

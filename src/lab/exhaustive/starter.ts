@@ -1,4 +1,4 @@
-/** The files of `kontiki lab init --reconciler`. They assume the layout of a Kubebuilder project. */
+/** The template files that `kontiki lab init --reconciler` writes. They assume the layout of a Kubebuilder project. */
 
 /** The patterns of the files that show where a project has its types and its controllers. */
 export const GO_LAYOUT_PATTERNS = {

@@ -1,4 +1,4 @@
-/** Turns a saved run of the world `actors` into the trace that `kontiki lab trace` steps through. */
+/** Turns a saved run of the controllers' model checker into the trace that `kontiki lab trace` steps through. */
 import type { RunTrace, TraceStep } from '#src/lab/trace.ts';
 import type { ReplayableSimCase } from '#src/search/world.ts';
 import type { ActorsState } from '#src/search/model-checker/state.ts';

@@ -1,4 +1,7 @@
-/** One run of a story that has become a measurement: it keeps its nodes, faults and checks, and its steps are timed. */
+/**
+ * One run of a scenario (`story`) that is both checked and measured: it keeps its own nodes, faults and checks, and its
+ * steps are timed.
+ */
 import { KontikiError } from '#src/base/errors.ts';
 import type { ExperimentRun } from '#src/lab/measurement/experiment.ts';
 import { type ExperimentCluster, FOUNDING_MS } from '#src/lab/simulated/nodes/cluster.ts';

@@ -1,4 +1,4 @@
-/** Says when a workload has what it asks for, much as `kubectl rollout status` does. Pure. */
+/** Decides whether a workload has reached its desired state, much as `kubectl rollout status` does. Pure. */
 import { controllerOf, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isServingPod } from '#src/search/model-checker/guarantees.ts';

@@ -1,4 +1,7 @@
-/** Translates the names and forms that stories had up to 0.7.0. Nothing behind the reader knows them. */
+/**
+ * Backward compatibility for scenario files of releases up to 0.7.0: translates their names and syntax, so that no code
+ * after the parser knows them.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import { errorMessageOf } from '#src/base/errors.ts';
 import type { YamlField } from '#src/lab/fields.ts';

@@ -1,6 +1,6 @@
 /**
- * Judges a run of whole nodes by the same checks as the exhaustive search. It walks through the recorded changes in the
- * order of their revisions, so each state that it judges is one that the store has had. Pure.
+ * Applies the model checker's checks to the recorded history of a simulated or real cluster. It walks through the
+ * recorded changes in the order of their revisions, so each state that it judges is one that the store has had. Pure.
  */
 import { COMPLETION_INDEX_KEY } from '#actors/job/pods.ts';
 import { controllerOf, deepEqual, findCondition, isConditionTrue, type KubeObject } from '#src/api/object.ts';

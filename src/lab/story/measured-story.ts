@@ -1,5 +1,6 @@
 /**
- * The workload of a measurement on whole nodes, simulated or real: takes the steps of a story in turn, and times each.
+ * The workload of a measurement on a simulated or real cluster: executes the steps of a scenario (`story`) in turn, and
+ * times each.
  * Read next: pods-story.ts (the story of `pods`), running-checks.ts and checked-run.ts (the two ways to check one).
  */
 import { KontikiError } from '#src/base/errors.ts';

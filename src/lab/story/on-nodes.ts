@@ -1,6 +1,7 @@
 /**
- * Plays a story once on whole nodes, simulated or real. The seed chooses the moments of steps and faults, counted in
- * changes of the store and not in time, so that they fall into the controllers' work on a cluster of any speed.
+ * Runs a story (a scripted scenario of API writes and allowed faults) once on complete nodes, simulated or real. The
+ * seed chooses the moments of steps and faults, counted in changes of the store and not in time, so that they fall into
+ * the controllers' work on a cluster of any speed.
  * Read next: history.ts (the checks), simulated-nodes.ts and real-nodes.ts (the two clusters).
  */
 import { AUTOSCALER_SYNC_PERIOD_MS } from '#actors/autoscaler/autoscalers.ts';

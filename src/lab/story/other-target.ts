@@ -1,4 +1,7 @@
-/** Prepares the story of a finding for whole nodes, which may be another target than the one that found it. */
+/**
+ * Adapts the scenario of a finding for a replay on simulated or real nodes, which may be another `--target` than the
+ * one that found it.
+ */
 import type { ActorStep } from '#src/search/model-checker/steps.ts';
 import { type ActorFaultCounts, type ActorStory, storyError } from '#src/search/model-checker/story.ts';
 import { STORY_FAULT_COUNTERS, whyEngineRefuses } from './engines.ts';

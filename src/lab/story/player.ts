@@ -1,4 +1,4 @@
-/** Takes the steps of a story through the API of a cluster, simulated or real. */
+/** Executes a scenario's steps, such as `apply` and `wait`, through the API of a simulated or real cluster. */
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

@@ -1,4 +1,7 @@
-/** Counts the Pods of a measured story as its watches show them. Pure. */
+/**
+ * Counts Pods from watch events during a measured scenario: the fewest ready, the most at once, and all that were
+ * created. Pure.
+ */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isServingPod } from '#src/search/model-checker/guarantees.ts';
 

@@ -1,6 +1,7 @@
 /**
- * Many charts have a Job, an init container or a controller that creates a Secret for a Pod. No program runs in a story, so that Pod would
- * wait for ever, and the user would be blamed for a limit of the model. This supplies such objects, and the verdict names them.
+ * Stand-ins for objects that a chart's own programs would create. Many charts have a Job, an init container or a
+ * controller that creates a Secret for a Pod. No program runs in a scenario, so that Pod would wait for ever, and the
+ * user would be blamed for a limit of the model. The verdict names the objects that this file supplies.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';

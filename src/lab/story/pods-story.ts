@@ -1,4 +1,7 @@
-/** Turns the field `pods` of a measurement into a story: one Deployment, its rollouts, and starts of further Pods. Pure. */
+/**
+ * Turns the field `pods` of a measurement into a scripted scenario: one Deployment, its rollouts, and starts of further
+ * Pods. Pure.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ExperimentWorld, RunMeasures } from '#src/lab/measurement/experiment.ts';
 import { absentFor } from '#src/lab/measurement/phases.ts';

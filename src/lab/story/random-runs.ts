@@ -1,4 +1,7 @@
-/** Plays a measurement's story under random faults and with all checks, before a changed controller is measured. */
+/**
+ * A safety test that comes before a changed controller is measured: runs the measurement's scenario under random
+ * faults, with all checks.
+ */
 import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { ExperimentRun, ExperimentRunOutcome, ExperimentWorld } from '#src/lab/measurement/experiment.ts';
 import { StoryChecks } from '#src/search/model-checker/checks.ts';

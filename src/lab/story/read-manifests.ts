@@ -1,4 +1,4 @@
-/** Reads the manifests and the files that a story names. */
+/** Loads the manifests and other files that a scenario's file refers to. */
 import { decodeObjectOfKind } from '#src/api/decode.ts';
 import { findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';

@@ -1,4 +1,4 @@
-/** Reads the steps of a story. */
+/** Parses the list `story` of an experiment's file: the user's steps, such as `apply`, `scale` and `wait`. */
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import { parseQuantity, quantityMilliValue } from '#src/api/quantity.ts';
 import { errorMessageOf } from '#src/base/errors.ts';

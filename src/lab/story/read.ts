@@ -1,6 +1,7 @@
 /**
- * The one reader of files with `setup`, `story`, `faults` and `invariants` (docs/experiments.md). It reads for one engine,
- * and refuses each line that this engine would ignore.
+ * The one parser of stories. A story is a scripted scenario: initial objects (`setup`), the user's steps (`story`),
+ * `faults` and `invariants` (docs/experiments.md). It is parsed for the engine that will run it, such as the model
+ * checker or the simulator, and each line that this engine would ignore is refused.
  * Read next: engines.ts, read-steps.ts; ../exhaustive/exhaustive.ts, on-nodes.ts and ../controllers/ (the engines).
  */
 import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';

@@ -1,4 +1,7 @@
-/** A story's cluster of real server processes. Its nodes are pretended, so that any image will do, unless `pods` is `real`. */
+/**
+ * The cluster for a scenario on real server processes. Its worker nodes are fakes that run no containers, so that any
+ * image will do, unless `pods` is `real`.
+ */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { type ActorStory, neverBecomesReady, storyNodeName } from '#src/search/model-checker/story.ts';
 import { manifestsOfStory } from '#src/sim/story/steps.ts';

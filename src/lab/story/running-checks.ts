@@ -1,6 +1,6 @@
 /**
- * Checks a measured story whose steps do not wait for rest, by the guarantees that hold in every state. It only reads what
- * the measurement's own watches bring, so it changes no figure.
+ * Checks the invariants that hold in every state during a measured scenario, whose steps do not wait for the cluster to
+ * settle. It only reads the events of the measurement's own watches, so it changes no figure.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ExperimentRunOutcome, MeasuredStorySpec } from '#src/lab/measurement/experiment.ts';

@@ -1,4 +1,4 @@
-/** Plays a story on whole nodes once for each seed, and gathers the evidence of all runs. */
+/** Runs a scenario on simulated or real nodes once for each seed, and combines the results for the verdict. */
 import { errorMessageOf } from '#src/base/errors.ts';
 import { isExperimentMistake } from '#src/lab/verdict/mistakes.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';

@@ -1,4 +1,7 @@
-/** The programs of a story's Pods on simulated nodes. As in the exhaustive search, each does what its Pod expects of it. */
+/**
+ * Models the containers of a scenario on simulated nodes. As in the model checker, each does what its Pod expects: a
+ * Job's container succeeds, for example.
+ */
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { SimCluster } from '#src/sim/cluster.ts';

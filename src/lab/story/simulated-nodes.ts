@@ -1,4 +1,6 @@
-/** A story's cluster in the simulator: three servers, and an agent with its real kubelet for each of the story's nodes. */
+/**
+ * The cluster for a scenario in the simulator: three servers, and an agent with the real kubelet for each worker node.
+ */
 import { KontikiError } from '#src/base/errors.ts';
 import { readExperiment } from '#src/lab/measurement/read.ts';
 import { ExperimentCluster } from '#src/lab/simulated/nodes/cluster.ts';

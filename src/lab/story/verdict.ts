@@ -1,4 +1,7 @@
-/** The verdict on a story of Kontiki's own controllers, from any of its engines. Pure. */
+/**
+ * The verdict on a scenario that tests Kontiki's own controllers, whether the model checker, the simulator or real
+ * nodes ran it. Pure.
+ */
 import { decideVerdict, type LabEvidence, type LabVerdict } from '#src/lab/verdict/verdict.ts';
 import { wrapList } from '#src/lab/verdict/text.ts';
 import { STORY_GUARANTEES } from '#src/search/model-checker/checks.ts';

@@ -1,4 +1,4 @@
-/** Says why a Pod on whole nodes does not run, from one recorded state. Pure. */
+/** Explains why a Pod does not run, from one recorded state of a simulated or real cluster. Pure. */
 import { findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { describeMissingPodSource } from '#src/api/pod-sources.ts';

@@ -1,4 +1,4 @@
-/** Makes a cluster of whole nodes look like that of the exhaustive search: only `node-1`, `node-2` and so on run Pods. */
+/** Makes a simulated or real cluster look like the model checker's: only `node-1`, `node-2` and so on run Pods. */
 import { toleratesTaint } from '#src/api/node-fit.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
