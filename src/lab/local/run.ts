@@ -1,4 +1,4 @@
-/** Plays and measures one run on real nodes, which src/lab/real/nodes/local.ts has started. */
+/** One run of a measurement on real node processes, which src/lab/real/nodes/local.ts has started. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { failedRunOutcome } from '#src/lab/measurement/failed-runs.ts';
 import { measureFaults } from '#src/lab/measurement/fault-measures.ts';

@@ -1,4 +1,7 @@
-/** Decides which run real nodes play next, when they need a new cluster, and when a variant is given up. */
+/**
+ * Schedules the runs of a measurement on real node processes: which is next, when it needs a new cluster, and when a
+ * variant is abandoned.
+ */
 import { worldAndVariantOf } from '#src/lab/measurement/campaign.ts';
 import type { Experiment, ExperimentRun, ExperimentRunOutcome, LabVariant } from '#src/lab/measurement/experiment.ts';
 import { failedRunOutcome, isAcceptedFailure, outcomeOfThrownError } from '#src/lab/measurement/failed-runs.ts';

@@ -1,4 +1,6 @@
-/** The answer of a measurement in a few lines, which stand before its tables and figures. Pure. */
+/**
+ * The summary of a measurement, printed before its tables and figures: each variant's mean for the main measures. Pure.
+ */
 import { worldOfVariant } from './experiment.ts';
 import { definitionOfMeasure } from './measures.ts';
 import {

@@ -1,8 +1,8 @@
 /**
- * Schedules the runs of an experiment: first the safety runs with random faults, then each seed with every variant, so
- * that paired results are complete early. A variant that has failed gets no more runs, unless the file accepts that.
- * Workers request the next run; this file does not manage processes. Results include only the runs that a single worker would have executed, so they
- * do not depend on the number or speed of workers.
+ * A campaign is the schedule of all runs of a measurement: first the safety runs with random faults, then each seed
+ * with every variant, so that paired results are complete early. A variant that has failed gets no more runs, unless
+ * the file accepts that. Workers request the next run; this file does not manage processes. Results include only the
+ * runs that a single worker would have executed, so they do not depend on the number or speed of workers.
  */
 import { KontikiError } from '#src/base/errors.ts';
 import {

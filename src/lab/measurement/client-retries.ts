@@ -1,4 +1,4 @@
-/** Decides how long the clients of a run wait, and when they ask again, in the same way on every tier and target. */
+/** The timeouts and retries of a measurement's clients. They are the same in every simulation and on real nodes. */
 import { backoffMs } from '#src/base/backoff.ts';
 import { createPrng, type Prng } from '#src/sim/random.ts';
 import type { ClientPatience } from './experiment.ts';

@@ -1,4 +1,7 @@
-/** Says where the runs of a variant were not as its file says, and from when. Pure. */
+/**
+ * Reports where a variant's runs departed from the configured conditions, as by an unplanned change of leader, and from
+ * when. Pure.
+ */
 import { LEADER_FAULTS } from '#src/sim/fault-injector.ts';
 import { generateTimedFaults } from './chance.ts';
 import { hasDistances } from './nearness.ts';

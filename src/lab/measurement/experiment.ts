@@ -1,6 +1,8 @@
 /**
- * The data of an experiment: one set of conditions (the world), the variants that are compared under it, and the seeds.
- * This folder runs experiments, and produces a verdict and plots (docs/laboratory.md).
+ * The types of a measurement, an experiment that compares variants of the system: the conditions that all variants
+ * share (the "world"), the variants, and the seeds. Its tier says how much of the system runs (tiers.ts), and its
+ * target whether that is simulated or real. This folder runs measurements, and produces a verdict and plots
+ * (docs/laboratory.md).
  * Owns: the experiment's file, the random streams, the order of runs, statistics, reports.
  * Never: Raft, files, processes; the caller executes the runs.
  * Read next: read.ts (the file), chance.ts (why runs with the same seed are comparable), campaign.ts, results.ts,

@@ -1,4 +1,7 @@
-/** The outcomes of runs that give no figures: whom they blame, and the cause by which they are grouped. Pure. */
+/**
+ * The outcomes of a measurement's runs that ended without figures: whether the user's code or Kontiki is at fault, and
+ * the cause by which they are grouped. Pure.
+ */
 import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import type { Experiment, ExperimentRun, ExperimentRunEnding, ExperimentRunOutcome } from './experiment.ts';

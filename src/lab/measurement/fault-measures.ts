@@ -1,4 +1,7 @@
-/** Turns the faults that a run has played into parts of its outcome, in the same way on every tier and target. Pure. */
+/**
+ * Summarizes the faults injected in a measurement's run: which had an effect, and when. Simulated and real runs share
+ * it. Pure.
+ */
 import { describePlayedFault, type FaultInjector, type PlayedFault } from '#src/sim/fault-injector.ts';
 import type { TimedFault } from './chance.ts';
 

@@ -1,4 +1,7 @@
-/** Finds the fields that have no effect in any variant. One is enough, since variants share the fields at the top. Pure. */
+/**
+ * Finds the fields of a measurement's file that have no effect in any variant. A field that acts in one variant is not
+ * reported, since all variants share the top-level fields. Pure.
+ */
 import type { YamlField } from '#src/lab/fields.ts';
 
 export class FieldEffects {

@@ -1,4 +1,7 @@
-/** Results of 0.8.0 record where a default, or the beginning or end of a run, has distorted their figures. Pure. */
+/**
+ * The warning for results saved by release 0.8.0, which record where a default, or the beginning or end of a run, has
+ * distorted their figures. Pure.
+ */
 import type { ExperimentRunOutcome } from './experiment.ts';
 
 const FORMER_DISTORTIONS = {

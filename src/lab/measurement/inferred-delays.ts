@@ -1,4 +1,7 @@
-/** Gives the links whose delay a file leaves out that of the shortest way over the others. Pure. */
+/**
+ * Fills in the link delays that a measurement's file leaves out: each is that of the shortest path over the other
+ * links. Pure.
+ */
 import type { ExperimentLinkSpec, ExperimentNetworkSpec } from './experiment.ts';
 
 type Conditions = Omit<ExperimentNetworkSpec, 'links'>;

@@ -1,4 +1,7 @@
-/** The links of a run on every simulated tier: the file's delays and losses, and the faults that add to them. Pure. */
+/**
+ * The network links of a simulated measurement: the configured delays and losses, and the faults that add to them.
+ * Pure.
+ */
 import { createLinkConditions, linkEndIndexOf, linkIndexOf, type SeededLinkConditions } from './chance.ts';
 import { CLIENTS, type ExperimentWorld } from './experiment.ts';
 

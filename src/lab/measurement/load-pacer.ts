@@ -1,4 +1,7 @@
-/** Decides when the clients of a run send their requests, in all of its phases. The tiers differ in how they send one. */
+/**
+ * Paces a measurement's load: decides when clients send requests during warm-up, measurement and drain. The caller
+ * supplies the code that sends one.
+ */
 import { clientGroupsOf, asksReads, asksWrites, type ExperimentWorld } from './experiment.ts';
 import type { PhasedLoad } from './phases.ts';
 import { askingGroupsOf, createWaitingClients, generateLoadRequests, type LoadRequest } from './requests.ts';

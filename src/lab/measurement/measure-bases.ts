@@ -1,6 +1,7 @@
 /**
- * What each count of a run is counted among. A run without reads has 0 stale reads, which is true enough for a table but
- * proves no `expect`. The other measures are absent from a run that has nothing to measure. Pure.
+ * Decides whether a run had anything to count for a measure (its "base"). A run without reads has 0 stale reads, which
+ * is true enough for a table but proves no `expect`. Measures other than counts are absent from a run that has nothing
+ * to measure. Pure.
  */
 import { type ExperimentRunOutcome, type ExperimentWorld, hasReads, hasWrites } from './experiment.ts';
 

@@ -1,4 +1,7 @@
-/** The measures of an experiment. Smaller values are better unless a measure says otherwise. */
+/**
+ * The metrics ("measures") that an experiment can report, with their units and labels. Smaller values are better unless
+ * a measure says otherwise.
+ */
 import { titleOfStep } from '#src/sim/story/steps.ts';
 import type { ExperimentWorld, MeasuredStorySpec } from './experiment.ts';
 

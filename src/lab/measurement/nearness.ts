@@ -1,4 +1,7 @@
-/** Chooses members by where they are. A choice by name would give the same cluster other figures under other names. Pure. */
+/**
+ * Orders the members of a cluster by network distance, for a measurement that has to choose one. A choice by name would
+ * give the same cluster other figures under other names. Pure.
+ */
 import { CLIENTS, type ExperimentWorld } from './experiment.ts';
 
 type Topology = Pick<ExperimentWorld, 'members' | 'leader' | 'network'>;

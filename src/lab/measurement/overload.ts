@@ -1,4 +1,7 @@
-/** Measures what a scarce resource does to the clients: how many wait, and whether they recover. Pure. */
+/**
+ * The overload metrics of a measurement with a limited resource, such as bandwidth: how many requests wait, and whether
+ * the clients recover. Pure.
+ */
 import { clientGroupsOf, type ExperimentRunOutcome, type ExperimentWorld } from './experiment.ts';
 import type { RunTimeline, TimelineRequest } from './timeline-data.ts';
 

@@ -1,6 +1,7 @@
 /**
- * The three phases of a run, on every tier and target: a warm-up under load, until the file's conditions hold; the window,
- * which lasts for `duration`; and a bounded drain. A request, an election or a rollout belongs to the window if it began there.
+ * The three phases of a measurement's run, simulated or real: a warm-up under load, until the file's conditions hold;
+ * the window, which lasts for `duration`; and a bounded drain. A request, an election or a rollout belongs to the
+ * window if it began there.
  */
 import type { ExperimentRun, ExperimentWorld } from './experiment.ts';
 

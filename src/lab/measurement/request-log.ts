@@ -1,4 +1,4 @@
-/** Turns the requests of a run into its measures, in the same way on every tier and target. Pure. */
+/** Computes the metrics of a measurement's run from its client requests. Simulated and real runs share it. Pure. */
 import type { ExperimentRunOutcome, ExperimentWorld } from './experiment.ts';
 import type { TimelineRequest } from './timeline-data.ts';
 import { measuresOfGroups } from './measures.ts';

@@ -1,7 +1,7 @@
 /**
  * Shrinks a failing run to the smallest run that still ends in the same way: fewer faults, a shorter time, fewer
  * requests, fewer members, a more reliable network. This works with any target. Safety runs are shrunk by
- * sim/consensus/run.ts.
+ * src/sim/consensus/run.ts.
  */
 import { shrinkFailingCase } from '#src/sim/engine.ts';
 import { generateTimedFaults } from './chance.ts';

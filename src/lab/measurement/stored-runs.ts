@@ -1,4 +1,7 @@
-/** Plays the runs of a measurement into a store, and reads its results from there. */
+/**
+ * Saves each run of a measurement as it ends and skips those already saved, so that it can be resumed or sharded. The
+ * results are read from the saved runs.
+ */
 import type { RunKey, RunStore } from '#src/lab/spread/run-store.ts';
 import { type CampaignOptions, ExperimentCampaign } from './campaign.ts';
 import type { Experiment, ExperimentRun, ExperimentRunOutcome, LabVariant } from './experiment.ts';

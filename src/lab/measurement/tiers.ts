@@ -1,4 +1,8 @@
-/** The capabilities of the code under test, and which fields of an experiment's file belong to which tier. */
+/**
+ * A tier is the part of the system that a measurement runs: `consensus`, `nodes`, `federation` or `scheduler`. This
+ * file says which fields of an experiment's file belong to which tier, and describes the capabilities of the code under
+ * test.
+ */
 import { EXPERIMENT_FAULTS, type ExperimentWorld, type MeasuredStorySpec } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import type { YamlField } from '#src/lab/fields.ts';

@@ -1,4 +1,4 @@
-/** The data of a run's timeline, which timeline.ts draws and a run's outcome may keep. */
+/** The data of a run's timeline, which src/lab/timeline.ts draws and a run's outcome may keep. */
 
 /** All times are in ms since the run began. */
 export interface RunTimeline {

@@ -1,6 +1,7 @@
 /**
- * Finds what a file asks of a variant that the variant cannot do: above all, what only Kontiki's replicas have and a
- * core lacks. Each such thing is refused, or named below the results, so that no figure is credited to it. Pure.
+ * Finds the settings and faults that a measurement's variant cannot honour: above all, features of Kontiki's Raft
+ * replicas that a plug-in consensus protocol (a "core") lacks. Each is refused, or named below the results, so that no
+ * figure is credited to it. Pure.
  */
 import { type Experiment, type LabVariant, worldOfVariant, type ExperimentWorld } from './experiment.ts';
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';

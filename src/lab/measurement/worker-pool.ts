@@ -1,4 +1,4 @@
-/** Plays the runs of a campaign on several workers, and decides what the death of a worker means for its run. */
+/** The worker pool that executes a measurement's runs. It decides what happens to a run whose worker dies. */
 import { errorMessageOf } from '#src/base/errors.ts';
 import type { ExperimentCampaign } from './campaign.ts';
 import type { ExperimentRun, ExperimentRunOutcome } from './experiment.ts';

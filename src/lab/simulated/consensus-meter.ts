@@ -1,6 +1,6 @@
 /**
- * Measures the consensus of a run in the tiers `consensus` and `nodes`: who led, the traffic and the work. It sees each
- * message only as bytes, so it measures every protocol alike.
+ * Measures the consensus protocol in a simulated run, of replicas alone or of complete nodes: who led, the traffic and
+ * the work. It sees each message only as bytes, so it measures every protocol alike.
  */
 import {
   type ExperimentRun,

@@ -1,4 +1,4 @@
-/** The primitives of faults in the tier `consensus`. */
+/** The operations that inject faults into a simulated consensus group (the tier `consensus`). */
 import type { RaftMessage } from '#src/consensus/raft/types.ts';
 import type { ExperimentLinks } from '#src/lab/measurement/links.ts';
 import { RaftMemberFaults } from '#src/sim/consensus/faults.ts';

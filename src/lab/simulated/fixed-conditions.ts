@@ -1,4 +1,7 @@
-/** What a file sets is fixed, so the mechanism that would adapt it is off. What it leaves out is as in production. Pure. */
+/**
+ * Holds fixed what a measurement's file sets, such as the leader or the timers, by turning off the mechanisms that
+ * would adapt it. What the file leaves out is as in production. Pure.
+ */
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { createPrng } from '#src/sim/random.ts';
 import type { ExperimentRun, ExperimentWorld, LabVariant } from '#src/lab/measurement/experiment.ts';

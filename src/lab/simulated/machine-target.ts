@@ -1,4 +1,7 @@
-/** The primitives of faults that the tiers `consensus` and `nodes` share: those of simulated machines and their links. */
+/**
+ * The operations that inject faults into simulated machines and their links. Simulations of a consensus group and of
+ * complete nodes share them.
+ */
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { ExperimentLinks } from '#src/lab/measurement/links.ts';
 import type { SimNodeClock } from '#src/sim/clock.ts';

@@ -1,6 +1,6 @@
 /**
- * The members of a run as its instruments see them. The tiers `consensus` and `nodes` both provide this, so that one
- * meter (consensus-meter.ts) and one recorder (recorder.ts) serve both.
+ * A simulated consensus group as the measuring code sees it. The simulations of replicas alone and of complete nodes
+ * both provide this interface, so that one meter (consensus-meter.ts) and one recorder (recorder.ts) serve both.
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';

@@ -1,4 +1,4 @@
-/** Plays one run of a measurement on its simulated tier, or shrinks it. */
+/** Executes one run of a measurement in the simulator that its `tier` selects, or shrinks a failing run. */
 import {
   COUNTED_MODULES,
   type ExperimentRun,

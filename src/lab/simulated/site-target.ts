@@ -1,4 +1,4 @@
-/** The primitives of faults in the tier `federation`, where a victim is a site with all its machines. */
+/** The operations that inject faults into a simulated federation, where a fault hits a site with all its machines. */
 import { assert } from '#src/base/errors.ts';
 import type { FaultTarget } from '#src/sim/fault-target.ts';
 import { SIM_WITNESS, type SimSites } from '#src/sim/sites/sites.ts';

@@ -1,7 +1,7 @@
 /**
  * Runs an experiment with a federation: it spreads a Deployment over several sites, fails sites, and measures how long
  * replicas are missing. The simulator's federation invariants are checked here too.
- * Read next: sites/sites.ts (the clusters), nodes-run.ts (the same for one cluster).
+ * Read next: src/sim/sites/sites.ts (the clusters), nodes-run.ts (the same for one cluster).
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { generateTimedFaults, type TimedFault, timedFaultsAsText } from '#src/lab/measurement/chance.ts';

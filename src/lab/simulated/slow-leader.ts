@@ -1,4 +1,7 @@
-/** Gives a simulated replica a node's handover from a slow leader, which decides what a slow disk or link costs. */
+/**
+ * Adds to a simulated Raft replica the monitor with which a real node hands over leadership when it is slow. That
+ * handover decides what a slow disk or link costs.
+ */
 import { KontikiError } from '#src/base/errors.ts';
 import { createSlowLeaderMonitor } from '#src/cluster/slow-leader.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';

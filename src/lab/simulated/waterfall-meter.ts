@@ -1,4 +1,7 @@
-/** Collects the records of one run on simulated or real nodes, and turns them into its measures and waterfalls. */
+/**
+ * Collects the timed steps of one run on simulated or real nodes, and turns them into metrics and waterfalls: latency
+ * breakdowns of a Pod's start or a rollout.
+ */
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { KontikiError } from '#src/base/errors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';

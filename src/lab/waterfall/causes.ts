@@ -1,10 +1,12 @@
 /**
- * Finds the write that led to a call, from the records of all nodes. Pure.
+ * Reconstructs causality for a latency breakdown: finds the write that triggered an API call, from the records of all
+ * nodes. Pure.
  *
- * Actors decide from state and not from messages, so no write names its cause. But each actor of a Deployment reads only
- * a few objects, and acts when one of them changes. The cause of a call is therefore the last of these changes that had
- * reached the actor's node when the call began. The actor's own writes are no causes. If they were, the way of one Pod
- * would turn into the way of another wherever an actor was still busy with that other Pod; they count as waits instead.
+ * Controllers and other components ("actors") decide from state and not from messages, so no write names its cause. But
+ * each actor of a Deployment reads only a few objects, and acts when one of them changes. The cause of a call is
+ * therefore the last of these changes that had reached the actor's node when the call began. The actor's own writes are
+ * no causes. If they were, the way of one Pod would turn into the way of another wherever an actor was still busy with
+ * that other Pod; they count as waits instead.
  */
 import type { RecordedCall, RecordedStep, StepTime } from '#src/base/recorded-steps.ts';
 

@@ -1,4 +1,7 @@
-/** Shows waterfalls: as figures of the report, and as a table for a terminal. Pure. */
+/**
+ * Renders waterfalls, the latency breakdowns of a Pod's start or a rollout: as figures of the report, and as a table
+ * for a terminal. Pure.
+ */
 import { type Drawing, type DrawingColour, type DrawingShape, estimateTextWidth } from '../drawing.ts';
 import { axisTicks } from '#src/lab/measurement/plots.ts';
 import { disqualifyingOutcome, type ExperimentResults, formatMeasurement } from '#src/lab/measurement/results.ts';

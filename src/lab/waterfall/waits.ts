@@ -1,4 +1,4 @@
-/** Divides the time of a chain of calls into waits, without gaps or overlaps. Pure. */
+/** Splits the latency of a causal chain of API calls into consecutive waits, without gaps or overlaps. Pure. */
 import { assert } from '#src/base/errors.ts';
 import type { RecordedCall, StepTime } from '#src/base/recorded-steps.ts';
 import { actorOfCall, type CausalRecords, isEarlier } from './causes.ts';

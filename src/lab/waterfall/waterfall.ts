@@ -1,5 +1,5 @@
 /**
- * The waterfall of an experiment on whole nodes: the way from a user's write to a Pod's first traffic, or to the end of a
+ * A waterfall is a latency breakdown: the time from a user's write to a Pod's first traffic, or to the end of a
  * rollout, as a sequence of waits without gaps. Simulated and real nodes keep the same records
  * (src/node/step-recorder.ts), and this folder evaluates them.
  * Owns: the measures and figures of `pods.waterfall`.

@@ -1,7 +1,7 @@
 /**
- * Elects the member that runs the actors by a lease in the store, as Kubernetes elects its controller manager. The holder
- * renews the lease, and gives up if it cannot. Any other member takes a lease that it has seen unchanged for its whole
- * duration, by its own clock.
+ * Elects the member that runs the controllers and the scheduler (the "actors") by a lease in the store, as Kubernetes
+ * elects its controller manager. The holder renews the lease, and gives up if it cannot. Any other member takes a lease
+ * that it has seen unchanged for its whole duration, by its own clock.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Transaction } from '#src/base/store/command.ts';

@@ -1,6 +1,7 @@
 /**
- * Makes the consistency of controllers and scheduler a variable: where they run, how old their caches are, and which of
- * the host's safeguards they lack. None of this exists on a node outside an experiment.
+ * The controllers and scheduler of a simulated node, with weaker consistency as an experiment chooses: where they run,
+ * how stale their caches are, and which safeguards, such as fencing, they lack. None of this exists on a node outside
+ * an experiment.
  */
 import { hostSafeguardsWithout, type HostSafeguardName } from '#actors/safeguards.ts';
 import type { KubeObject } from '#src/api/object.ts';

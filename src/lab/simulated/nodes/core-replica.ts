@@ -1,6 +1,7 @@
 /**
- * Lets a core (cores/core.ts) stand where a server's replica stands. The core's host already proposes, reads and applies;
- * this file adds what a whole node needs besides: who leads, and a status. Members never change, and nothing is compacted.
+ * Adapts a plug-in consensus protocol (a "core", src/sim/cores/core.ts) to the interface of a server's Raft replica.
+ * The code that runs a core already proposes, reads and applies; this file adds what a complete node also needs: who
+ * leads, and a status. Members never change, and nothing is compacted.
  */
 import { KontikiError } from '#src/base/errors.ts';
 import type { ReadFreshness, StoreView } from '#src/base/store/view.ts';

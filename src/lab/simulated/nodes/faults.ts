@@ -1,4 +1,4 @@
-/** The primitives of faults in the tier `nodes`. */
+/** The operations by which a measurement injects faults into complete simulated nodes. */
 import type { FaultTarget } from '#src/sim/fault-target.ts';
 import { createMachineFaultTarget } from '../machine-target.ts';
 import type { ExperimentCluster } from './cluster.ts';

@@ -1,7 +1,8 @@
 /**
- * Fencing for those who lead without a term of Raft: the leader of a core, and actors that hold a lease. Such a leader
- * writes a key when it takes over, and its "term" names that key and the revision of that write. A write with this term
- * is applied only while the key still has that revision, which is what `entryTerm` promises for a term of Raft.
+ * Fencing tokens for leaders that have no Raft term: the leader of a plug-in consensus protocol, and controllers that
+ * are elected by a lease. Such a leader writes a key when it takes over, and its "term" names that key and the revision
+ * of that write. A write with this term is applied only while the key still has that revision, which is what
+ * `entryTerm` promises for a term of Raft.
  */
 import type { StoreKey, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 

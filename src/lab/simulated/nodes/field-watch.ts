@@ -1,4 +1,7 @@
-/** Notes when whole nodes cease to be as the file says: they move agents, actors and votes by themselves. */
+/**
+ * Detects when a simulated cluster drifts from the measurement's configuration: by themselves, nodes reconnect agents,
+ * move the controllers and change the voters.
+ */
 import type { ExperimentRun, ExperimentRunAdaptations } from '#src/lab/measurement/experiment.ts';
 import { serverOfAgent } from '#src/lab/measurement/nearness.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';

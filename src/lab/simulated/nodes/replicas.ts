@@ -1,6 +1,7 @@
 /**
- * Builds the replica of each server of an experiment, and stands at its ports: it shows the protocol's messages to the
- * instruments, charges the work of writes, and puts a core in the place of Kontiki's replica.
+ * Builds the consensus replica of each simulated server in a measurement, and intercepts its I/O: it shows the
+ * protocol's messages to the meters, charges the work of writes, and can replace Kontiki's Raft with a plug-in protocol
+ * (a "core").
  */
 import { assert, errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import type { Peers } from '#src/base/ports/peers.ts';

@@ -1,4 +1,7 @@
-/** Starts what runs on the simulated nodes of a measurement: its story, with the models and meters that this needs. */
+/**
+ * Starts the workload of a measurement on simulated nodes: its scripted scenario (`story`), with the models and meters
+ * that this needs.
+ */
 import { errorMessageOf } from '#src/base/errors.ts';
 import {
   type ExperimentRunOutcome,
