@@ -1,6 +1,9 @@
 /**
- * The laboratory. An experiment is a file of one of four kinds, which this module tells apart. An engine plays it and
- * hands in evidence, of which verdict/ makes the outcome.
+ * The laboratory (`kontiki lab`) runs experiments. An experiment is a YAML file of one of four kinds, which this module
+ * tells apart: a real application under faults, a user's controller under faults, a story (a scripted scenario of API
+ * writes, whose states are checked), or a measurement that compares variants. An engine, such as the model checker or
+ * the simulator, runs the experiment and reports what it has checked and found, and verdict/ turns that evidence into
+ * the outcome.
  * Owns: the files' formats, the engines and their reports. Only real/ opens files and starts processes.
  * Read next: verdict/verdict.ts; then application/, controllers/, story/ or measurement/, one for each kind.
  */

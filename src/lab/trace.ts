@@ -1,4 +1,7 @@
-/** One run, step by step: the messages between members, and the state of each. Pure. Read next: trace-walk.ts. */
+/**
+ * A trace is the step-by-step record of one simulated run: the messages between members, and the state of each. Pure.
+ * Read next: trace-walk.ts.
+ */
 
 export interface TracedMemberState {
   role: string;

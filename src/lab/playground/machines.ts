@@ -1,4 +1,4 @@
-/** Founds the playground's cluster of whole simulated nodes, and gives it links, containers and volumes. */
+/** Bootstraps the simulated cluster of the browser playground, with its network links, containers and volumes. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';

@@ -1,4 +1,7 @@
-/** Plays a run against real time, and obeys the page's commands one at a time. Going back is a replay from the start. */
+/**
+ * Advances the playground's simulation in step with real time, and executes the page's commands one at a time.
+ * Rewinding is a replay from the start.
+ */
 import { errorMessageOf } from '#src/base/errors.ts';
 import type { PlaygroundHost } from './machines.ts';
 import type { PlayerCommand, PlayerFrame, PlayerSpeed, ScenarioProgress } from './messages.ts';

@@ -1,6 +1,7 @@
 /**
- * One run of the playground: whole simulated nodes that a user watches and breaks. A browser's worker and `lab replay` run
- * this same code. The run depends only on its script: not on how time is advanced, and not on how often it is looked at.
+ * The playground is an interactive simulation of a cluster, which a user watches and breaks. This file is one run of
+ * it. A browser's worker and `lab replay` run this same code. The run depends only on its script: not on how time is
+ * advanced, and not on how often it is looked at.
  * Read next: script.ts, player.ts (real time, steps and going back), scenarios.ts, traffic.ts (messages and timers),
  * worker/ (the ports of a browser).
  */

@@ -1,6 +1,7 @@
 /**
- * The guided scenarios. A step acts, lets the run go on until something is true of the scene, and then explains it. So a
- * scenario needs no particular seed. Each begins on a new cluster of three nodes, which n1 leads.
+ * The playground's guided tutorials. Each step acts, runs the simulation until a condition on the cluster holds, and
+ * then explains it. So a tutorial needs no particular seed. Each begins on a new cluster of three nodes, which n1
+ * leads.
  */
 import type { ClusterScene, LiveAction, SceneNode } from '#src/dashboard/live/live.ts';
 import { logCellOf, strandedEntriesOf } from '#src/dashboard/live/log-rows.ts';

@@ -1,4 +1,6 @@
-/** Traffic is what the playground draws in addition to a scene: the Raft messages in flight, and the election timers. */
+/**
+ * The Raft messages in flight and the election timers ("traffic"), which the playground draws over the cluster's state.
+ */
 import type { SimCluster } from '#src/sim/cluster.ts';
 import { type ElectionTimer, readElectionTimer } from '#src/sim/election-timer.ts';
 import type { RaftMessageId, RaftMessageInFlight } from '#src/sim/raft-messages.ts';

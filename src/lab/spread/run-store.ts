@@ -1,6 +1,7 @@
 /**
- * Where the runs of a command are kept (docs/many-runs.md). A run is a function of the program, the command's inputs and
- * its name. So resuming, shards and merging are only questions of which names are there.
+ * The interface of the store in which a `kontiki` command saves the result of each run (docs/many-runs.md). A run is a
+ * function of the program, the command's inputs and its name. So resuming, shards and merging depend only on which
+ * names are stored.
  * Read next: shard.ts; src/cli/lab/spread/result-folders.ts (the files); src/lab/measurement/stored-runs.ts.
  */
 import type { Shard } from './shard.ts';

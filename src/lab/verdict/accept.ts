@@ -1,4 +1,7 @@
-/** The field `accept`: the causes of findings that a file knows of, in which `*` stands for any text. */
+/**
+ * The field `accept` of an experiment's file: patterns for the causes of known findings, which do not fail a run. `*`
+ * stands for any text.
+ */
 import type { YamlField } from '../fields.ts';
 
 export function readAcceptedCauses(field: YamlField): string[] {

@@ -1,4 +1,7 @@
-/** Tells an error that is the user's mistake from one that is an accident of ours. Neither is a finding. */
+/**
+ * Classifies an error that ends an experiment as a mistake in the user's input or as a failure of Kontiki. Neither
+ * counts as a finding about the system under test.
+ */
 import { isKontikiError, errorMessageOf } from '#src/base/errors.ts';
 import { OUTCOME_EXIT_CODES, decideVerdict, type LabVerdict } from './verdict.ts';
 

@@ -1,6 +1,6 @@
 /**
- * The verdict of every kind of experiment. An engine hands in what it has examined and found, and only this file turns
- * that into an outcome. Pure.
+ * A verdict is the result of any kind of experiment: passed, failed, a mistake in the input, or not judged. The code
+ * that ran the experiment reports what it has checked and found, and only this file turns that into an outcome. Pure.
  * Read next: text.ts, junit.ts and html.ts (its forms); src/cli/lab/verdict-writer.ts (which writes them).
  */
 import { assert } from '#src/base/errors.ts';

@@ -1,4 +1,4 @@
-/** The Pods in which the clients' commands and the visitors run. */
+/** The Pods in which an application experiment runs its clients' commands and its HTTP load generator. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodReady } from '#src/api/pod-state.ts';
 import { DEMO_IMAGE } from '#src/base/demo-image.ts';

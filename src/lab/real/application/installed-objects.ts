@@ -1,4 +1,7 @@
-/** Asks a cluster what the application consists of, and changes that. The manifests do not tell, since a chart or an operator may create it. */
+/**
+ * Lists the workloads of the application under test from the cluster's API, and patches them. The manifests are not
+ * enough, since a chart or an operator may create workloads.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';

@@ -1,4 +1,4 @@
-/** Gives a variant's run its real clusters, and saves the evidence of a failure. */
+/** Runs one variant of an application experiment on real clusters, and saves the evidence of a failure. */
 import { join } from 'node:path';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import type { ApplicationRun } from '#src/lab/application/testbed.ts';

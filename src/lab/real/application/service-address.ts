@@ -1,6 +1,6 @@
 /**
- * Finds the Service or Ingress that the visitors' URL means. The name is not left to DNS: the host of an Ingress usually exists
- * on the internet too, and the requests would go to the real site.
+ * Finds the Service or Ingress behind the URL to which an experiment sends its HTTP load. The name is not left to DNS:
+ * the host of an Ingress usually exists on the internet too, and the requests would go to the real site.
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Service } from '#src/api/objects/service.ts';

@@ -1,4 +1,4 @@
-/** Waits for the address at which the visitors enter the application. */
+/** Waits until the Service or Ingress to which an experiment sends its HTTP load has an address. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

@@ -1,4 +1,7 @@
-/** Measures Kontiki's own delays, by sending nothing along the way that the clients' commands take. */
+/**
+ * Measures Kontiki's own delays during an experiment, by sending empty pings along the path that the clients' commands
+ * take.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Stall } from '#src/lab/application/stalls.ts';
 import type { OpenShell } from './client-shell.ts';

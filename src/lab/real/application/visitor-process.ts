@@ -1,4 +1,7 @@
-/** Runs load-generator.js in one shell for each address of the visitors, and puts their requests on the clock of the run. */
+/**
+ * Runs the HTTP load generator (load-generator.js), one process for each source address, and converts the times of its
+ * requests to the run's clock.
+ */
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { quoteShellWord } from '#src/local/shell-word.ts';

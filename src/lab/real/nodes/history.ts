@@ -1,6 +1,7 @@
 /**
- * Records what clients of real nodes see through the Kubernetes API, for the outside judge
- * (cluster-config/experiments/judge). Nothing is judged here. No request is repeated, and every written value is unique.
+ * Records what clients of real nodes see through the Kubernetes API, for the external linearizability checker, the
+ * "judge" (cluster-config/experiments/judge). Nothing is judged here. No request is repeated, and every written value
+ * is unique.
  *
  * The clients work on a group of three ConfigMaps, and move on to a new group now and then. The judge checks each group
  * by itself, which keeps its search small. One watcher for each node follows all groups.

@@ -1,6 +1,6 @@
 /**
- * The cluster of an experiment on this machine: starts and stops real node processes, and supplies the primitives of
- * faults. Each condition is a lease that expires by itself (drivers/experiment).
+ * The cluster of an experiment on this machine: starts and stops real node processes, and implements the operations
+ * that inject faults. Each lasting fault is a lease that expires by itself (drivers/experiment).
  */
 import { setsTimers } from '#src/lab/simulated/fixed-conditions.ts';
 import { spawn, type ChildProcess } from 'node:child_process';

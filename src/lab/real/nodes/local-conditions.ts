@@ -1,4 +1,7 @@
-/** Turns an experiment's `network` and `disk` into the leases with which real nodes delay their own links and syncs. Pure. */
+/**
+ * Converts an experiment's `network` and `disk` settings into fault leases: expiring orders to a real node to delay its
+ * own links and syncs. Pure.
+ */
 import type { InjectedFaultLease } from '#src/drivers/experiment/leases.ts';
 import { delayQuantile, memberOrSiteNames } from '#src/lab/measurement/chance.ts';
 import type { ExperimentNetworkSpec, ExperimentWorld } from '#src/lab/measurement/experiment.ts';

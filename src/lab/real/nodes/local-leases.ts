@@ -1,7 +1,7 @@
 /**
- * Gives the nodes of an experiment their faults as leases, and renews those. A lease is short, so that no fault outlives
- * this process for long. A fault therefore ends early if its renewals fail or come late, and what is measured afterwards
- * is not what the experiment's file says. `lapse` reports that.
+ * Sends faults to an experiment's real nodes as leases, which expire by themselves, and renews them. A lease is short,
+ * so that no fault outlives this process for long. A fault therefore ends early if its renewals fail or come late, and
+ * what is measured afterwards is not what the experiment's file says. `lapse` reports that.
  * Read next: src/drivers/experiment/leases.ts (a node's side).
  */
 import { errorMessageOf } from '#src/base/errors.ts';

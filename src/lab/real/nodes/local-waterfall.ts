@@ -1,4 +1,7 @@
-/** Collects the steps that real nodes have recorded for an experiment's waterfall. */
+/**
+ * Collects the timed steps that real nodes have recorded for a waterfall, the latency breakdown of a Pod's start or a
+ * rollout.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { STEP_FLUSH_MS, takeRecordedSteps } from '#src/host/step-file.ts';
 import type { LabVariant } from '#src/lab/measurement/experiment.ts';

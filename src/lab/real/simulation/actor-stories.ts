@@ -1,4 +1,7 @@
-/** The stories of the world `actors`, from a user's file or from those that come with Kontiki. */
+/**
+ * Loads the scenarios ("stories") for the controllers' model checker, from a user's file or from those that come with
+ * Kontiki.
+ */
 import { fileURLToPath } from 'node:url';
 import { readStories } from '#src/lab/story/read.ts';
 import type { ActorStory } from '#src/search/model-checker/story.ts';

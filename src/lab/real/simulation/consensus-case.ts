@@ -1,4 +1,7 @@
-/** Plays one case of the consensus simulation, with the rules and the core that it names. */
+/**
+ * Runs one test case of the consensus simulation, with the replaced Raft rules and the plug-in protocol ("core") that
+ * it names.
+ */
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import {

@@ -1,4 +1,4 @@
-/** Runs a simulated world in this process: one event at a time, with all promises settled in between. */
+/** Runs a simulation in this process: one event at a time, with all promises settled in between. */
 import { createHash } from 'node:crypto';
 import type { SimHost } from '#src/sim/engine.ts';
 import { KONTIKI_INVOCATION } from '#src/local/self.ts';

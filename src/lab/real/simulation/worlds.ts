@@ -1,4 +1,7 @@
-/** The simulated worlds that `kontiki sim --search` can search. A new world needs an entry in `SIM_SEARCH_WORLDS`. */
+/**
+ * The list of "worlds", the simulated systems under test that `kontiki sim --search` can explore. A new world needs an
+ * entry in `SIM_SEARCH_WORLDS`.
+ */
 import { versionInfo } from '#src/node/version.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { startLineProcess } from '#src/drivers/experiment/line-process.ts';

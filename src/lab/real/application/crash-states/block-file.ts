@@ -1,4 +1,7 @@
-/** Keeps the blocks of a record in a temporary file, each content once. Only their digests stay in memory. */
+/**
+ * A temporary file for the disk blocks that a crash-consistency test records, with each content once. Only their
+ * digests stay in memory.
+ */
 import { hash, randomUUID } from 'node:crypto';
 import { closeSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';

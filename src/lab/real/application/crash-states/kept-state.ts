@@ -1,6 +1,6 @@
 /**
- * The folder in which a bad state is kept: `CLAIM.img` for each claim, a sparse image that `mount -o loop` and `debugfs`
- * take, and `state.json` with what the state has to answer for.
+ * The folder that saves a disk state from which an application failed to recover: `CLAIM.img` for each claim, a sparse
+ * image that `mount -o loop` and `debugfs` take, and `state.json` with the writes that the application must have.
  */
 import { closeSync, ftruncateSync, mkdirSync, openSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** The disks of a bad state as JSON. A sparse image would grow to the size of its claim on its way between machines. */
+/**
+ * Encodes as JSON the disk images from which an application failed to recover. A sparse image would grow to the size of
+ * its claim on its way between machines.
+ */
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { DISK_BLOCK_BYTES } from '#src/base/crash-states.ts';
 import { type BlockStore, type DiskImage, ZERO_BLOCK } from '#src/lab/application/crash-states/record.ts';

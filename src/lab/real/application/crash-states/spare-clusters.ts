@@ -1,4 +1,7 @@
-/** Starts the further clusters of a run on crash states, as far as the machine and the application allow. */
+/**
+ * Starts additional clusters, so that a crash-consistency test can try disk states in parallel, as far as the machine
+ * and the application allow.
+ */
 import { availableParallelism } from 'node:os';
 import type { SpareClusters } from '#src/lab/application/crash-states/clusters.ts';
 import { CRASH_CLUSTERS_MAX } from '#src/lab/application/crash-states/spec.ts';

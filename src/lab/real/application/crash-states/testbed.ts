@@ -1,4 +1,7 @@
-/** The testbed of an experiment on crash states: the client of POST /cluster/v1/crash-states, around an application's testbed. */
+/**
+ * The real cluster of a crash-consistency test: that of an application experiment, plus a client of
+ * `POST /cluster/v1/crash-states`.
+ */
 import { json, text } from 'node:stream/consumers';
 import type { Pod } from '#src/api/objects/pod.ts';
 import {
