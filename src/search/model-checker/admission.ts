@@ -1,4 +1,7 @@
-/** What the store needs of an operator's admission webhooks. reconciler/webhooks.ts implements it. */
+/**
+ * The interface through which the model checker's store calls an operator's admission webhooks. reconciler/webhooks.ts
+ * implements it.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { RegistryPorts } from '#src/server/registry/core.ts';
 import type { PooledWrite } from './objects.ts';

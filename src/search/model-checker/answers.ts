@@ -1,8 +1,9 @@
 /**
- * Remembers the results of production code by what it has read. The code runs against a state, and all that it learns of
- * that state it learns through questions. Being deterministic, it asks the same next question after the same answers, so
- * its runs form a tree. In another state the search only walks down that tree, and runs the code again only where an
- * answer is new. A rollout with a hundred thousand states needs about a thousand runs.
+ * The model checker's memoization: caches the results of production code by what it has read. The code runs against a
+ * state, and all that it learns of that state it learns through recorded reads ("questions"). Being deterministic, it
+ * asks the same next question after the same answers, so its runs form a tree. In another state the search only walks
+ * down that tree, and runs the code again only where an answer is new. A rollout with a hundred thousand states needs
+ * about a thousand runs.
  */
 import { assert } from '#src/base/errors.ts';
 import type { StateDraft } from './state.ts';

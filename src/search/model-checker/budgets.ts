@@ -1,6 +1,7 @@
 /**
- * The controller of disruption budgets as an actor of the search. In production it is a control loop, because it may have
- * to fetch the scale of a custom resource. What it counts and what wakes it are the same code here.
+ * The PodDisruptionBudget controller in the model checker, which runs it as one state machine for each object. In
+ * production it is a control loop, because it may have to fetch the scale of a custom resource. What it counts and what
+ * wakes it are the same code here.
  */
 import { type BudgetPlan, planDisruptionBudget, watchBudgetInputs } from '#actors/controllers/budgets.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';

@@ -1,4 +1,7 @@
-/** Asks the built-in guarantees and a user's invariants about one state of a story, of the search or of whole nodes. */
+/**
+ * Evaluates the built-in guarantees and a user's invariants on one cluster state, which comes from the model checker or
+ * from simulated or real nodes.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { broken, notApplicable } from '#src/sim/check.ts';

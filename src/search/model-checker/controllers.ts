@@ -1,7 +1,7 @@
 /**
- * Connects the production controllers to a state of the search. They get the real `Informers` and a real
- * `ControllerContext`, behind which each read of a cache or the clock is a question (answers.ts), and each write waits
- * until the search answers it.
+ * Connects the production controllers to a state of the model checker. They get the real `Informers` and a real
+ * `ControllerContext`, behind which each read of a cache or the clock is recorded for memoization (answers.ts), and
+ * each write waits until the search answers it.
  */
 import type { ActorHost, ActorKind } from '#actors/controllers/actor-host.ts';
 import { type ControllerContext, DEFAULT_CONTROLLER_CONFIG } from '#actors/controllers/context.ts';

@@ -1,4 +1,7 @@
-/** The production controller of CronJobs in the search: its memory is in the state, and its schedules end (schedules.ts). */
+/**
+ * The production CronJob controller in the model checker. Its memory is part of the explored state, and each schedule
+ * is due only a few times (schedules.ts).
+ */
 import type { ActorKind } from '#actors/controllers/actor-host.ts';
 import type { Controller } from '#actors/controllers/define-controller.ts';
 import { defineCronJobController } from '#actors/cronjob/cron-jobs.ts';

@@ -1,4 +1,7 @@
-/** Runs the production `observe`, facts and machines, and remembers each decision by what it has read. */
+/**
+ * Computes a controller's next decision for the model checker with the production code (`observe`, the facts derived
+ * from it, and the state machine), and memoizes it by what that code has read.
+ */
 import type { ActorKind } from '#actors/controllers/actor-host.ts';
 import {
   ActorReconciler,

@@ -1,4 +1,4 @@
-/** Draws the stories of the guided search, which are too large to visit every state of. */
+/** Generates random scenarios, too large to check exhaustively, for the coverage-guided search of the controllers. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Prng } from '#src/sim/random.ts';
 import type { StoryStep } from '#src/sim/story/steps.ts';

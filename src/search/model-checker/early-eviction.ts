@@ -1,4 +1,7 @@
-/** The exception of the guarantee `eviction`, written from the manual. It shares no code with the node controller. */
+/**
+ * Decides which Pods may leave a lost node before their toleration ends: the exception to the guarantee `eviction`. It
+ * is written from the manual, and shares no code with the node controller.
+ */
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';

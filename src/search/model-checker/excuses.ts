@@ -1,6 +1,7 @@
 /**
- * What a workload's controller is not to blame for. Each excuse belongs to one workload, and ends when that has recovered
- * (recovery.ts). An excuse without an owner or an end would let a Pod that was deleted anywhere hide every later mistake.
+ * An excuse is an event for which a workload's controller is not to blame, such as a Pod lost to a fault, and which
+ * relaxes the checks. Each belongs to one workload, and ends when that has recovered (recovery.ts). An excuse without
+ * an owner or an end would let a Pod that was deleted anywhere hide every later mistake.
  */
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';

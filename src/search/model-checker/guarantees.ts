@@ -1,6 +1,6 @@
 /**
- * The guarantees that every story is judged by, written from Kubernetes' documentation of each kind. They read the store, never a
- * cache, and share no code with the controllers.
+ * The built-in invariants ("guarantees") that are checked in every scenario, written from Kubernetes' documentation of
+ * each kind. They read the store, never a cache, and share no code with the controllers.
  *
  * A controller cannot know of an edit that its cache has not seen. So after several edits, a limit is the most generous
  * among all that the user has asked for since the workload was last rolled out and at rest.

@@ -1,4 +1,6 @@
-/** The part of a state that is in no object: how far the story has come, the faults so far, and the time. */
+/**
+ * The part of a model checker's state that is in no API object: the user's steps and the faults so far, and the time.
+ */
 import type { Taint } from '#src/api/objects/node.ts';
 import type { OperatorFault } from '#src/sim/story/operator-faults.ts';
 import type { KindFacts } from './kind-facts.ts';

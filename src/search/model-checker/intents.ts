@@ -1,7 +1,8 @@
 /**
- * Runs the production code that carries out an intent, one proposal at a time. A suspended async function cannot be
- * copied into several states. So a point at which it waits is remembered with all the answers that led there, and to go
- * on with a new answer, the code is run again from its beginning with those answers.
+ * Runs the production code that executes an intent (an effect that a controller has decided on) in the model checker,
+ * one request to the store at a time. A suspended async function cannot be copied into several states. So a point at
+ * which it waits is remembered with all the answers that led there, and to go on with a new answer, the code is run
+ * again from its beginning with those answers.
  */
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { createExpectations, type Expectations } from '#actors/controllers/expectations.ts';

@@ -1,4 +1,7 @@
-/** Judges the states of one story by the built-in guarantees and by the invariants of a user's module. */
+/**
+ * Evaluates the built-in guarantees and a user's invariants on the states that the model checker reaches in one
+ * scenario, and memoizes the results.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';

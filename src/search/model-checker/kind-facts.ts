@@ -1,4 +1,7 @@
-/** The part of a story's history that only drains, CronJobs and autoscalers have. Objects are keyed by `keyOfStoryObject`. */
+/**
+ * The history that the checks of drains, CronJobs and autoscalers need in addition to the stored objects. Objects are
+ * keyed by `keyOfStoryObject`.
+ */
 import type { AutoscalerSync } from '#actors/autoscaler/autoscalers.ts';
 import type { KubeObject } from '#src/api/object.ts';
 

@@ -1,9 +1,10 @@
 /**
- * The kubelet of the world `actors`. The production machines of a Pod and of a container decide. This file stands in for
- * src/kubelet/pod/ and the container engine: every intent succeeds at once, and the outcome becomes the Pod's status.
+ * The model checker's kubelet. The production state machines of a Pod and of a container decide. This file stands in
+ * for src/kubelet/pod/ and the container engine: every action succeeds at once, and the outcome becomes the Pod's
+ * status.
  *
- * Like a kubelet after a restart, each step derives both machines from what is observed, here from the stored Pod. So the
- * state of the search needs nothing beyond the store. All containers of a Pod share one machine.
+ * Like a kubelet after a restart, each step derives both machines from what is observed, here from the stored Pod. So
+ * the state of the search needs nothing beyond the store. All containers of a Pod share one machine.
  */
 import {
   type ContainerMachineContext,

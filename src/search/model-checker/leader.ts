@@ -1,6 +1,7 @@
 /**
- * The steps of the leader: a change reaches a cache, an actor reconciles, a proposal is applied, a timer fires, and the
- * faults of these. It stands where actors/controllers/actor-host.ts stands, with a choice wherever that waits.
+ * The model of the node that runs the controllers, as steps of the model checker: a change reaches a cache, a
+ * controller reconciles, a write is applied, a timer fires, and the faults of these. It replaces
+ * actors/controllers/actor-host.ts, with a nondeterministic choice wherever that waits.
  */
 import { fenceOfWrite, type HostSafeguards, mustCatchUpAsLeader } from '#actors/safeguards.ts';
 import { ApiError } from '#src/api/api-error.ts';

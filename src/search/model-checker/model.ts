@@ -1,5 +1,7 @@
 /**
- * One story as a graph of states, on the production code of the controllers and the registry.
+ * The state graph that the model checker explores for one scenario ("story"), on the production code of the controllers
+ * and the API registry. An actor is the controller of one object; the models are scheduler, kubelets and garbage
+ * collector.
  *
  *    user ──write──▶ store ──unseen changes──▶ caches ──wake, observe──▶ actors
  *  models ──write──▶   ▲                                                   │

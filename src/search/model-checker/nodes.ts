@@ -1,4 +1,7 @@
-/** The nodes of a story, with the labels, the size and the verdicts of whole simulated nodes. */
+/**
+ * The Node objects of the model checker. They have the labels and size of the simulator's nodes, and the same condition
+ * for a lost machine.
+ */
 import { isNodeUnresponsive } from '#src/api/machine-conditions.ts';
 import { MACHINE_LOST_CONDITION } from '#src/api/node-grace.ts';
 import type { KubeObject } from '#src/api/object.ts';

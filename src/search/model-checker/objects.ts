@@ -1,6 +1,6 @@
 /**
- * The objects, tables and writes of the world `actors`. Each value exists once and has a number, so a state is a few
- * numbers, and whatever was computed from a value can be remembered under it.
+ * The interned objects, tables and writes of the model checker. Each value exists once and has a number, so a state is
+ * a few numbers, and whatever was computed from a value can be memoized under it.
  */
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';

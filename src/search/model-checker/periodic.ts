@@ -1,4 +1,6 @@
-/** What CronJobs and autoscalers need at the end of each step. They act by the clock, and nobody asks them to. */
+/**
+ * The model checker's bookkeeping after each step for CronJobs and autoscalers, which act on timers and not on request.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';

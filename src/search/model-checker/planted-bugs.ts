@@ -1,4 +1,4 @@
-/** The mistakes that can be planted in the world `actors`, to show that its guarantees find them. */
+/** Bugs that can be planted in the controllers, to show that the model checker's guarantees find them. */
 import { containerMachine } from '#actors/container/container.ts';
 import { withPlainState } from '#actors/container/plain-state.ts';
 import type { DeploymentObservation } from '#actors/deployment/facts.ts';

@@ -1,4 +1,4 @@
-/** Looks for a Pod's Secrets, ConfigMaps and claims in a state of the search. */
+/** Looks up the Secrets, ConfigMaps and claims that a Pod needs, in a state of the model checker. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { describeMissingPodSource } from '#src/api/pod-sources.ts';
 import { CLAIM_LANE, OTHER_LANE } from './objects.ts';

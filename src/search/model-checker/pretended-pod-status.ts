@@ -1,4 +1,7 @@
-/** The status of a pretended Pod. Only the states of its containers are made up: the kubelet's code reports them. Pure. */
+/**
+ * The status of a fake ("pretended") Pod, which runs no containers. Only the states of its containers are made up: the
+ * kubelet's code builds the status from them. Pure.
+ */
 import { CRASH_BACKOFF_FIRST_MS, CRASH_BACKOFF_MAX_MS } from '#actors/container/container.ts';
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod, PodStatus } from '#src/api/objects/pod.ts';

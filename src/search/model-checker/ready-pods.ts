@@ -1,4 +1,7 @@
-/** What the user's clients lose in a story: the fewest ready Pods behind each Service, and the check of the file's `expect`. */
+/**
+ * The availability of Services during a scenario: the fewest ready Pods behind each, and the check of the file's
+ * `expect`.
+ */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { broken, type CheckAnswer, HOLDS } from '#src/sim/check.ts';

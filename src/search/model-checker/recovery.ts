@@ -1,4 +1,7 @@
-/** Ends the excuses of the workloads that have recovered, in the search and on whole nodes. */
+/**
+ * Restores the full checks for workloads that have recovered from a disturbance (excuses.ts), in the model checker and
+ * on simulated or real nodes.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import { assert } from '#src/base/errors.ts';
 import { listRecoveredDaemonSets } from './daemon-set-guarantees.ts';

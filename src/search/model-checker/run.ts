@@ -1,4 +1,7 @@
-/** One run through a story's graph, step by step: for the guided search, and to replay and tell a counterexample. */
+/**
+ * One path through the model checker's state graph, taken step by step: for the guided search, and to replay and
+ * describe a counterexample.
+ */
 import type { Prng } from '#src/sim/random.ts';
 import type { GuaranteeViolation, SimSearchRun, SimStateSummary } from '#src/search/world.ts';
 import { FAIR_CYCLE, type StateSurvey, type StoryModel } from './model.ts';

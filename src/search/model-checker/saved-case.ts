@@ -1,4 +1,4 @@
-/** Validates a saved run of the world `actors`. */
+/** Validates a run that the controllers' model checker has saved for replay. */
 import { HOST_SAFEGUARD_NAMES } from '#actors/safeguards.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import {

@@ -1,4 +1,6 @@
-/** The times of a CronJob's schedule that a story has. A schedule has no end, so the search takes only the first few. */
+/**
+ * The times at which a CronJob is due in the model checker. A schedule has no end, so only the first few are explored.
+ */
 import { nextCronTime } from '#src/api/cron-times.ts';
 import { parseCron } from '#src/api/cron.ts';
 import type { CronJob, Job } from '#src/api/objects/jobs.ts';

@@ -1,4 +1,7 @@
-/** A node port or cluster IP belongs to one Service. The search's registry sees one object at a time, so this refuses the second. */
+/**
+ * Refuses a node port or cluster IP that another Service already has. The model checker's API registry sees one object
+ * at a time, and so cannot detect that clash.
+ */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import type { ObjectSlot, ObjectVersion, PooledWrite } from './objects.ts';

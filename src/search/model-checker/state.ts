@@ -1,7 +1,7 @@
 /**
- * A state of the world `actors`: the store, each cache with the changes that it has not seen, each actor's memory and
- * writes in flight, and the little of the past that faults and invariants depend on. States are never changed; a step
- * works on a draft.
+ * A state of the controllers' model checker: the store, each cache with the changes that it has not seen, each
+ * controller's memory and writes in flight, and the little of the past that faults and invariants depend on. States are
+ * immutable; a step works on a draft.
  */
 import type { IntentRetryState } from '#actors/machine.ts';
 import type { ActorIntent } from '#actors/plan.ts';

@@ -1,4 +1,4 @@
-/** The steps of the world `actors`, as they are saved for a replay and as the search takes them. */
+/** The transitions of the controllers' model checker, as they are saved for a replay and as the search takes them. */
 import { OPERATOR_FAULTS } from '#src/sim/story/operator-faults.ts';
 import { LANE_COUNT, type ObjectSlot } from './objects.ts';
 import type { StateDraft } from './state.ts';

@@ -1,4 +1,7 @@
-/** A story of Kontiki's own controllers: the objects that exist, what the user does to them, and the faults that may happen. */
+/**
+ * A story is the model checker's input, a scenario for Kontiki's own controllers or a user's reconciler: the objects
+ * that exist, what the user does to them, and the faults that may happen.
+ */
 import type { HostSafeguardName } from '#actors/safeguards.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { KontikiError } from '#src/base/errors.ts';

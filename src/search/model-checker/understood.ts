@@ -1,6 +1,7 @@
 /**
- * The fields that the models of the search understand: they act on them, or the field cannot change whether a Pod is
- * placed, starts or is ready. The verdict names every other field, so one that the API gains is named until it is listed.
+ * The API fields that the model checker supports: its models act on them, or the field cannot change whether a Pod is
+ * placed, starts or is ready. The verdict names every other field as not modelled, so a new API field is named until it
+ * is listed here.
  */
 import { findKindByName } from '#src/api/kinds.ts';
 import { deepEqual, findCondition, type KubeObject } from '#src/api/object.ts';

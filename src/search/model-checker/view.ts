@@ -1,4 +1,4 @@
-/** What a guarantee may read of one state, in the search and on whole nodes. */
+/** The read-only view of one cluster state that a check gets, in the model checker and on simulated or real nodes. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { StoryFacts } from './history.ts';
 import type { LaneKind } from './objects.ts';

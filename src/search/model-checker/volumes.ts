@@ -1,4 +1,7 @@
-/** The binding of claims in the search: when the production controllers do it, and what they guarantee. */
+/**
+ * The binding of PersistentVolumeClaims in the model checker: in which scenarios the production controllers do it, and
+ * the check of their result.
+ */
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
 import { broken, type CheckAnswer, excused, HOLDS, notApplicable } from '#src/sim/check.ts';

@@ -1,4 +1,4 @@
-/** Tells a step of the world `actors` in the user's words: who saw what, and wrote what. */
+/** Describes a step of the model checker for the user: who saw what, and wrote what. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodActive, isPodBeingDeleted, isPodReady } from '#src/api/pod-state.ts';

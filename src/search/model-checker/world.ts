@@ -1,6 +1,7 @@
 /**
- * The world `actors`: the controllers of workloads, autoscalers, budgets, claims, Services and Nodes, with caches that
- * lag, writes that fail, and leaders that change. Small stories are searched exhaustively, larger ones are sampled.
+ * The model checker of the controllers (`--world actors`): those of workloads, autoscalers, budgets, claims, Services
+ * and Nodes, with caches that lag, writes that fail, and leaders that change. Its input is a story: a scenario of
+ * initial objects, a user's steps and allowed faults. Small stories are searched exhaustively, larger ones are sampled.
  * Read next: model.ts (the graph of a story), story.ts, whole-runs/whole-runs.ts, docs/reference/story-search.md.
  */
 import type { SearchableSimWorld } from '#src/search/world.ts';

@@ -1,4 +1,7 @@
-/** What holds for an idle Deployment or ReplicaSet. */
+/**
+ * Checks of Deployments and ReplicaSets, such as their counts, conditions and revisions. They apply when all caches are
+ * current, and only a timer can still act.
+ */
 import { deepEqual, findCondition, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { broken, type CheckAnswer, HOLDS, notApplicable } from '#src/sim/check.ts';

@@ -1,6 +1,7 @@
 /**
- * The frame of the guarantees that judge idle states, in which every cache is up to date and only a timer can still act. There
- * a status must be exact, and no lag excuses anything. They are written from Kubernetes' documentation and API reference.
+ * Helpers for the checks that apply when the cluster is idle: all caches are current, and only a timer can still act. A
+ * status must then be exact, and no lag excuses anything. The checks are written from Kubernetes' documentation and API
+ * reference.
  */
 import { deepEqual, findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

@@ -1,4 +1,7 @@
-/** What an idle Job must have made of its failed Pods. These count the Pods, so they apply only while none was removed. */
+/**
+ * Checks that a Job whose controller has caught up has handled its failed Pods correctly. They count the Pods, so they
+ * apply only while none was removed.
+ */
 import { findCondition } from '#src/api/object.ts';
 import type { Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

@@ -1,4 +1,7 @@
-/** What holds for an idle Job. Those that need each failed Pod are in job-failures.ts. */
+/**
+ * Checks of a Job's status, Pods and deadlines once its controller has caught up. Those that need each failed Pod are
+ * in job-failures.ts.
+ */
 import { findCondition, isConditionTrue } from '#src/api/object.ts';
 import type { Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

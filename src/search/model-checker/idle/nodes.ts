@@ -1,4 +1,7 @@
-/** What holds for an idle Node, and for the Pods on a node with a taint. */
+/**
+ * Checks of a Node's readiness and taints once the controllers have caught up, and of the eviction of Pods from a
+ * tainted node.
+ */
 import { findCondition } from '#src/api/object.ts';
 import type { Node, Taint } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

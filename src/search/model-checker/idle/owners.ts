@@ -1,4 +1,7 @@
-/** What holds alike for several kinds of idle owners: whom they own, and which revisions they keep. */
+/**
+ * The checks common to Deployments, StatefulSets and DaemonSets: which objects they adopt and release, and which
+ * revisions they keep. They apply when the cluster is idle: all caches are current, and only a timer can still act.
+ */
 import { controllerOf, deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ControllerRevision, DaemonSet, Deployment, StatefulSet } from '#src/api/objects/workloads.ts';

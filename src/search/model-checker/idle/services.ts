@@ -1,4 +1,4 @@
-/** What the EndpointSlices and the Endpoints of an idle Service say of each Pod. */
+/** Checks what a Service's EndpointSlices and Endpoints say of each Pod, once the controllers have caught up. */
 import { isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoints, EndpointSlice, Service } from '#src/api/objects/service.ts';

@@ -1,4 +1,4 @@
-/** What holds for an idle StatefulSet. */
+/** Checks of a StatefulSet's counts, Pod identities, claims and revisions, once its controller has caught up. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { broken, type CheckAnswer, HOLDS } from '#src/sim/check.ts';

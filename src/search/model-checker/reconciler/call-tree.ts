@@ -1,6 +1,7 @@
 /**
- * The runs of a reconciler as a tree: each call leads, by its answer, to the next call. A state of the search holds only the
- * call at which a run waits. calls.ts and live-calls.ts are the two ways to learn a call from a process.
+ * The executions of a user's reconcile function as a tree: each API call leads, by its response, to the next call. A
+ * state of the search holds only the call at which a run waits. calls.ts and live-calls.ts are the two ways to learn a
+ * call from a process.
  */
 import { deepEqual } from '#src/api/object.ts';
 import { NotLearnedYet } from '../answers.ts';

@@ -1,10 +1,11 @@
 /**
- * Remembers the runs of a reconciler for all states of the search. To learn what follows a new answer, the process runs
- * again from the beginning.
+ * Memoizes the executions of a user's reconciler for all states of the model checker. To learn what follows a new
+ * answer to an API call, the process runs again from the beginning.
  *
- * That is sound only if a run depends on nothing but its answers. Two things test it. Every repetition must make the same
- * calls as before, which shows chance, and what the process remembers of earlier runs. And `confirm` repeats each run in a
- * new process, which shows a run that relies on such a memory. A reconciler that fails either gets live-calls.ts.
+ * That is sound only if a run depends on nothing but its answers. Two things test it. Every repetition must make the
+ * same calls as before, which shows chance, and what the process remembers of earlier runs. And `confirm` repeats each
+ * run in a new process, which shows a run that relies on such a memory. A reconciler that fails either gets
+ * live-calls.ts.
  */
 import { isRecord } from '#src/base/is-record.ts';
 import { sortedJson } from '../objects.ts';

@@ -1,4 +1,7 @@
-/** Compares the objects of a state at rest with those of the calm runs after the same steps of the user. */
+/**
+ * Compares the objects of a settled cluster with those of the reference runs (no faults, no stale caches) after the
+ * same steps of the user.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';

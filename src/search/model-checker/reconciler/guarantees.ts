@@ -1,4 +1,7 @@
-/** What every reconciler is judged by, without any invariant of its own. All of it is asked when nothing more happens. */
+/**
+ * The built-in checks of a user's reconciler, which need no invariant from the user. All are evaluated once the cluster
+ * has settled.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import { broken, type CheckAnswer, HOLDS, notApplicable } from '#src/sim/check.ts';
 import { shortenDifferentValues } from '#src/sim/story/different-values.ts';

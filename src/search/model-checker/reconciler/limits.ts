@@ -1,4 +1,7 @@
-/** Tells a reconciler that is stuck because the search lacks something from one that is to blame. */
+/**
+ * Distinguishes a reconciler that is stuck on something the model checker lacks, such as a network, from one that has a
+ * bug.
+ */
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { StateDraft } from '../state.ts';
 import { reconcilerUnjudged } from './protocol.ts';

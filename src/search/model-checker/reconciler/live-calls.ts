@@ -1,9 +1,11 @@
 /**
- * Plays one whole run of the search in processes that live as long as on a cluster, for a reconciler that keeps state or
- * depends on chance. Nothing is repeated. The tree only serves a step that is taken again after `NotLearnedYet`.
+ * Runs a reconciler that keeps state or is not deterministic in processes that live for one whole run of the model
+ * checker, as on a cluster. No call is repeated. The tree of calls (call-tree.ts) only serves a step that is retried
+ * after `NotLearnedYet`.
  *
- * A process cannot go back, so each state may be continued in only one way. The exception is a rehearsal, which is stopped
- * before it changes anything. To the process it is a resync in which a request fails, as may happen on a cluster.
+ * A process cannot go back, so each state may be continued in only one way. The exception is a trial reconcile
+ * ("rehearsal"), which is stopped before it changes anything. To the process it is a resync in which a request fails,
+ * as may happen on a cluster.
  */
 import { assert } from '#src/base/errors.ts';
 import type { StateDraft } from '../state.ts';

@@ -1,6 +1,6 @@
 /**
- * A user's reconcile function, in a process of its own, as an actor of the search. This file has its steps and faults. It stands
- * where controller-runtime's manager stands, with a choice wherever that waits.
+ * Model checking of a user's reconcile function, which runs in a process of its own. This file has its steps and
+ * faults. It replaces controller-runtime's manager, with a nondeterministic choice wherever that waits.
  * Read next: call-tree.ts (how the process is run), worker.ts, caches.ts, guarantees.ts.
  */
 import type { OperatorFault } from '#src/sim/story/operator-faults.ts';

@@ -1,4 +1,7 @@
-/** Turns a reconciler's messages into requests of the search, and the answers into its lines. Pure. */
+/**
+ * Converts the JSON messages of a reconciler's process into the model checker's API requests, and the responses back
+ * into JSON lines. Pure.
+ */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';

@@ -1,4 +1,7 @@
-/** The part of a state that belongs to a user's reconciler: its caches, its queue, and where its runs wait. Never changed. */
+/**
+ * The part of a model checker's state that belongs to a user's reconciler: its caches, its work queue, and the API
+ * calls at which its reconciles wait. It is immutable.
+ */
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { Mentions, ObjectChange, ObjectSlot, ObjectTable, ObjectVersion, PooledWrite } from '../objects.ts';
 import type { ReconcileTask } from './tasks.ts';

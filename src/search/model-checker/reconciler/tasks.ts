@@ -1,4 +1,4 @@
-/** The entries of the queues of a user's controllers. Each exists once and has a number. */
+/** The work-queue items (reconcile requests) of a user's controllers. Each is interned and has a number. */
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { ObjectPool, ObjectSlot } from '../objects.ts';
 import { reconcilerMistake } from './protocol.ts';

@@ -1,7 +1,8 @@
 /**
- * Translates between the story's time, which stands still, and the real clock that an unchanged reconciler reads. Every
- * timestamp that it gets is shifted so that the story's present is the start of its run, and those that it writes are
- * shifted back. So `lastTransitionTime: now` is the same in every run, and an object's age is what the story says.
+ * Translates between the model checker's time, which stands still, and the real clock that an unchanged reconciler
+ * reads. Every timestamp that it gets is shifted so that the model's present is the start of its run, and those that it
+ * writes are shifted back. So `lastTransitionTime: now` is the same in every run, and an object's age is what the model
+ * says.
  */
 import { formatTime } from '#src/api/object.ts';
 import { STORY_EPOCH_MS } from '../history.ts';

@@ -1,4 +1,7 @@
-/** How often each name has been written, in a story with a user's reconciler. */
+/**
+ * Counts the writes to each object name while a user's reconciler is model-checked. An object's `resourceVersion` is
+ * derived from that count.
+ */
 import type { ObjectSlot } from '../objects.ts';
 import type { ActorsState } from '../state.ts';
 

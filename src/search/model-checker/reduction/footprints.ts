@@ -1,8 +1,9 @@
 /**
- * Who reads which objects of the caches, in any state. The sets are learned from the questions that production code asks
- * (answers.ts), so they are incomplete while the search runs. That is sound as long as an answer that the search has
- * relied on stays true: up to its first read of a change, a reader asks the same questions whether or not the cache has
- * seen that change early. So the reduced search meets every reader that it has wrongly ignored, and then begins again.
+ * The read sets for the partial-order reduction: who reads which cached objects, in any state. The sets are learned
+ * from the questions that production code asks (its recorded reads, ../answers.ts), so they are incomplete while the
+ * search runs. That is sound as long as an answer that the search has relied on stays true: up to its first read of a
+ * change, a reader asks the same questions whether or not the cache has seen that change early. So the reduced search
+ * meets every reader that it has wrongly ignored, and then begins again.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { type ObjectSlot, type ObjectVersion, sortedJson } from '../objects.ts';

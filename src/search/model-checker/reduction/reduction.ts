@@ -1,10 +1,11 @@
 /**
- * A smaller graph for a story that is too large for model.ts. Its paths are paths of the full graph, so its findings are real.
- * Up to generated names it has every content of the store and every state at rest, which is all that guarantees read.
+ * The reduced state graph, for a scenario whose full graph (../model.ts) is too large. Its paths are paths of the full
+ * graph, so its findings are real. Up to generated names it has every content of the store and every state at rest,
+ * which is all that guarantees read.
  *
- * Independent steps are appended to the edge before them, and every state that is kept has all its steps. So no cycle can
- * postpone a step forever, which is the cycle condition of a partial-order reduction. Fairness does not survive merged steps
- * and names, so this graph only rules endless runs out. If it cannot, the full graph decides.
+ * Independent steps are appended to the edge before them, and every state that is kept has all its steps. So no cycle
+ * can postpone a step forever, which is the cycle condition of a partial-order reduction. Fairness does not survive
+ * merged steps and names, so this graph only rules endless runs out. If it cannot, the full graph decides.
  * Read next: independence.ts, symmetry.ts; test/search/model-checker/reduced-graph.sim.test.ts compares both graphs.
  */
 import { NO_OBLIGATION } from '#src/search/fair-cycles.ts';

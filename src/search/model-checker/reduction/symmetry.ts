@@ -1,7 +1,8 @@
 /**
- * Gives states one key if they differ only in the generated names of ReplicaSets' Pods. Real names are random, so nothing
- * depends on them, except that a controller breaks ties by them. That is harmless while it chooses among Pods that are
- * interchangeable. When it first chooses among others, fewer Pods count as anonymous, and the search begins again.
+ * Symmetry reduction: gives states one key if they differ only in the generated names of ReplicaSets' Pods. Real names
+ * are random, so nothing depends on them, except that a controller breaks ties by them. That is harmless while it
+ * chooses among Pods that are interchangeable. When it first chooses among others, fewer Pods count as anonymous, and
+ * the search begins again.
  */
 import { controllerOf } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

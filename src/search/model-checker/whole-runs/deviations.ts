@@ -1,4 +1,7 @@
-/** The order of the calm run, and the ways in which a run can deviate from it in one state. Pure. */
+/**
+ * The model checker's default order of steps (the "calm run": no faults, no stale caches, no early steps), and the ways
+ * in which a run can deviate from it in one state. Pure.
+ */
 import type { ActorsState } from '../state.ts';
 import type { ActorStep, PossibleStep } from '../steps.ts';
 

@@ -1,4 +1,7 @@
-/** Plays one run to the end of its story: in the calm order, apart from the deviations that it is given. */
+/**
+ * Runs a scenario once to its end in the model checker: in the default, fault-free order, apart from the given
+ * deviations.
+ */
 import type { GuaranteeViolation, SimGraphFinding } from '#src/search/world.ts';
 import { whenLearned } from '../answers.ts';
 import { CONVERGES } from '../checks.ts';

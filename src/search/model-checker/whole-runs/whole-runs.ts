@@ -1,6 +1,7 @@
 /**
- * Plays the calm run of a story to its end, then every run with one deviation from it, then with two, and so on. Most checks
- * apply only at rest, which a breadth-first search of a large graph hardly ever reaches, and every one of these runs does.
+ * A bounded search over complete runs of a scenario. It plays the calm run (no faults, no stale caches, no early
+ * steps), then every run with one deviation from it, then with two, and so on. Most checks apply only once the cluster
+ * has settled, which a breadth-first search of a large graph hardly ever reaches, and every one of these runs does.
  * Read next: deviations.ts, play.ts; src/lab/exhaustive/levels.ts (how far to go).
  */
 import { createPrng } from '#src/sim/random.ts';
