@@ -1,6 +1,6 @@
 /**
- * Validates a saved case (a simulator run stored for replay) before it is replayed. A simulated world ignores unknown
- * steps, so a damaged file would appear to pass.
+ * Validates a saved case (a simulator run stored for replay) before it is replayed. A simulation ignores unknown steps,
+ * so a damaged file would appear to pass.
  */
 import { createValidator, integerRangeValidator, listValidator, type Validator } from '#src/base/validators.ts';
 

@@ -1,4 +1,4 @@
-/** The schemas of saved simulator runs, one for each simulated world. */
+/** The schemas of simulator runs that are saved for replay, one for each simulated system under test. */
 import { DEFAULT_REPLICA_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { FAULT_DESCRIPTIONS } from '#src/sim/fault-kinds.ts';
 import { CONSENSUS_DRILL_NAMES } from '#src/sim/consensus/drills/drills.ts';

@@ -1,4 +1,4 @@
-/** Counts the states and branches that the simulator's search has covered in one simulated world. */
+/** Counts the states and code branches that the simulator's search has covered in one system under test. */
 import { fnv1aHashOfText } from '#src/sim/random.ts';
 
 /** The maximum number of distinct situations (state summaries) that the simulator's search counts. */

@@ -1,6 +1,6 @@
 /**
- * Visits every state of a small setup. Among states that differ only in their `options` (the steps available), those
- * with the most options subsume the others.
+ * Depth-first model checking: visits every state of a small configuration of a simulated system. Among states that
+ * differ only in their `options` (the steps available), those with the most options subsume the others.
  */
 import type { SimSearchCoverage } from './coverage.ts';
 import { extendSimStepChain, simStepChainToArray, type SimStepChain } from './path.ts';

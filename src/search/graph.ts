@@ -1,6 +1,7 @@
 /**
- * Visits every state of a small setup breadth first, and keeps the graph between them. Unlike exhaustive.ts it finds the
- * shortest counterexample, and it judges liveness; in return it needs memory for every state and every fair step.
+ * Breadth-first model checking: visits every state of a small configuration of a simulated system, and keeps the state
+ * graph. Unlike exhaustive.ts it finds the shortest counterexample, and it judges liveness; in return it needs memory
+ * for every state and every fair step.
  * Read next: fair-cycles.ts (liveness), model-checker/model.ts (a graph).
  */
 import { assert } from '#src/base/errors.ts';

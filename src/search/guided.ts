@@ -1,8 +1,8 @@
 /**
- * The guided search within one setup. It stores a few paths to each situation that it has seen, returns to a situation
- * that it has rarely tried, and continues from there with a random walk (Ecoffet et al., "First return, then explore",
- * 2021). A bug that needs five unlikely events in a row then costs about the sum of their costs, whereas a random run
- * pays the product.
+ * The coverage-guided search of one configuration of a simulated system. It stores a few paths to each situation that
+ * it has seen, returns to a situation that it has rarely tried, and continues from there with a random walk (Ecoffet et
+ * al., "First return, then explore", 2021). A bug that needs five unlikely events in a row then costs about the sum of
+ * their costs, whereas a random run pays the product.
  */
 import type { Prng } from '#src/sim/random.ts';
 import type { SimSearchCoverage } from './coverage.ts';

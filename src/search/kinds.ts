@@ -1,7 +1,7 @@
 /**
- * Combines several simulated worlds into one whose setups are of several kinds, each with its own steps. A setup's
- * `kind` field names its kind. A setup without that field belongs to the first world, so that previously saved runs
- * keep their meaning.
+ * Combines several simulated systems under test ("worlds") into one, whose configurations ("setups") are of several
+ * kinds, each with its own steps. A setup's `kind` field names its kind. A setup without that field belongs to the
+ * first world, so that previously saved runs keep their meaning.
  */
 import type { Prng } from '#src/sim/random.ts';
 import { enumValidator } from '#src/base/validators.ts';

@@ -1,6 +1,6 @@
 /**
- * The in-flight messages of a world in which the search decides which message arrives next. Each may arrive late,
- * twice, out of order, or never.
+ * The in-flight messages of a simulated network in which the search decides which message arrives next. Each may arrive
+ * late, twice, out of order, or never.
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '#src/sim/random.ts';

@@ -1,7 +1,8 @@
 /**
- * Builds a search world from one component and a simple reference model of it. Such a world runs far more operations
- * per second than complete replicas do, and knows the exact expected result of each. Each setup gets one long walk with
- * its own mix of steps (swarm testing).
+ * Model-based testing for the simulator's search: builds a system under test (a "world") from one component and a
+ * simple reference model of it. Such a world runs far more operations per second than complete replicas do, and knows
+ * the exact expected result of each. Each configuration gets one long random walk with its own mix of steps (swarm
+ * testing).
  * Read next: worlds/store/world.ts, worlds/log/world.ts, worlds/wire/world.ts.
  */
 import { errorMessageOf } from '#src/base/errors.ts';

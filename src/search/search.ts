@@ -1,7 +1,10 @@
 /**
- * `kontiki sim --search`: looks for a run of the real code that breaks a guarantee, and prefers situations that it has rarely seen.
+ * `kontiki sim --search`: looks for a run of the real code that breaks a guarantee, and prefers situations that it has
+ * rarely seen. It explores a "world": one part of Kontiki in a simulated environment, with its checks. A "setup" is one
+ * configuration of a world, such as its sizes and kinds of faults.
  * Owns: the choice of steps, and the count of what was covered. It knows nothing of what a world contains.
- * Read next: world.ts (the interface), guided.ts, exhaustive.ts, graph.ts, finding.ts; the worlds: worlds/core/world.ts, worlds/replicas.ts.
+ * Read next: world.ts (the interface), guided.ts, exhaustive.ts, graph.ts, finding.ts; the worlds:
+ * worlds/core/world.ts, worlds/replicas.ts.
  */
 import { createPrng } from '#src/sim/random.ts';
 import { SimSearchCoverage } from './coverage.ts';

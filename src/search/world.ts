@@ -1,8 +1,8 @@
 /**
- * The interface between the simulator's search and a simulated world. A world runs the real code one step at a time and
- * checks it; the search chooses the steps. A run is never copied: the search returns to a situation by replaying the
- * same steps from the beginning. So a setup and a list of steps must always give the same run, and both must be plain
- * JSON, because they are saved for replay.
+ * The interface of a "world": a simulated system under test, which the simulator's search explores under many
+ * configurations ("setups"). A world runs the real code one step at a time and checks it; the search chooses the steps.
+ * A run is never copied: the search returns to a situation by replaying the same steps from the beginning. So a setup
+ * and a list of steps must always give the same run, and both must be plain JSON, because they are saved for replay.
  * Read next: worlds/replicas.ts (a short example over a simulated group), search.ts.
  */
 import type { Prng } from '#src/sim/random.ts';

@@ -1,4 +1,4 @@
-/** The conditions of the world `replicas`, and how they are drawn. */
+/** The random configurations for the simulation of complete Raft replicas (`--world replicas`). */
 import type { InjectedFaultKind } from '#src/sim/fault-kinds.ts';
 import { CONSENSUS_DRILL_NAMES } from '#src/sim/consensus/drills/drills.ts';
 import { type ConsensusSimParams, randomConsensusSimParams, withShippedSettings } from '#src/sim/consensus/knobs.ts';

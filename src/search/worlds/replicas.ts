@@ -1,8 +1,8 @@
 /**
- * The `replicas` world: complete replicas with log files, store and clients, on the simulated machines of the consensus
- * tier and with its checks. A step is either a fault or a wait until the situation changes. Faults therefore hit
- * short-lived moments that a random time seldom hits: a half-installed snapshot, a batch that is not yet synced, a
- * member in doubt about a lost write.
+ * A simulation of complete Raft replicas (`--world replicas`) with log files, store and clients, on the machines of the
+ * consensus simulator and with its checks. A step is either a fault or a wait until the situation changes. Faults
+ * therefore hit short-lived moments that a random time seldom hits: a half-installed snapshot, a batch that is not yet
+ * synced, a member in doubt about a lost write.
  */
 import { COMPLETES_MARKS } from '#src/consensus/raft/marks.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';

@@ -1,8 +1,8 @@
 /**
- * The `volume` world: the real writer and copies of a replicated volume, with the disks, Pods and checks of the random
- * runs (../volumes/run.ts). A step is either a fault or a wait until the situation changes. Faults therefore hit
- * moments that a random time seldom hits: a takeover, a volume copy that is being filled, or a writer that was replaced
- * without knowing it.
+ * A simulation for the search (`--world volume`): the real writer and copies of a replicated volume, with the disks,
+ * Pods and checks of the random runs (volumes/run.ts). A step is either a fault or a wait until the situation changes.
+ * Faults therefore hit moments that a random time seldom hits: a takeover, a volume copy that is being filled, or a
+ * writer that was replaced without knowing it.
  */
 import type { VolumePlantedBug } from '#src/volumes/replication/safeguards.ts';
 import type { RecordedSimFault } from '#src/sim/engine.ts';

@@ -1,5 +1,5 @@
 /**
- * A simulated S3 server over a place, with the habits of several providers:
+ * A simulated S3 server over the files of a backup destination (place.ts), with the behaviours of several providers:
  *
  *   versions      a deletion without a version only hides the object
  *   generations   the same, but the listing of versions has `Generation` in place of `VersionId` (Google)

@@ -1,6 +1,6 @@
 /**
  * Checks the invariants of backups (docs/developers/backup-invariants.md) from outside. It restores every backup at a
- * place as another cluster would, and compares the result with what the volumes and images were.
+ * destination as another cluster would, and compares the result with what the volumes and images were.
  */
 import { openBackup } from '#src/backups/format/backup.ts';
 import { withGroupCheck } from '#src/backups/claim-groups.ts';

@@ -1,6 +1,6 @@
 /**
- * A simulated place of backups: its files, and what can go wrong with them. The real directory target reaches it through
- * `diskOf`, and the real S3 client through bucket.ts.
+ * A simulated backup destination (a "place"): its files, and what can go wrong with them. The real directory target
+ * reaches it through `diskOf`, and the real S3 client through bucket.ts.
  */
 import { KontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';

@@ -1,6 +1,7 @@
 /**
- * The `backups` world: months in the life of a cluster's backups. Users change volumes, images and settings and restore,
- * while the place, the nodes, their clocks and the volumes fail. After each step every backup is restored and compared.
+ * A simulation of months of a cluster's backups (`--world backups`). Users change volumes, images and settings and
+ * restore, while the backup destination, the nodes, their clocks and the volumes fail. After each step every backup is
+ * restored and compared.
  * Read next: checks.ts (the invariants), cluster.ts (what is real and what is a model), place.ts, bucket.ts.
  */
 import { findLatestBackups } from '#src/backups/restore/choose-backup.ts';

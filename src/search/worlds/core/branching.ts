@@ -1,8 +1,8 @@
 /**
- * The `core` world for the exhaustive search. A Raft core cannot be copied, so each member state gets a fingerprint,
- * and its reaction to an input is computed once, by replaying the member's inputs. A group state is then just a
- * combination of state numbers. A message stays in flight forever and may arrive at any time, repeatedly or never.
- * There is no clock: any timer may fire at any moment.
+ * The simulation of bare Raft state machines ("cores") in the form that the exhaustive search needs. A Raft core cannot
+ * be copied, so each member state gets a fingerprint, and its reaction to an input is computed once, by replaying the
+ * member's inputs. A group state is then just a combination of state numbers. A message stays in flight forever and may
+ * arrive at any time, repeatedly or never. There is no clock: any timer may fire at any moment.
  */
 import type { RaftCoreState } from '#src/consensus/raft/core.ts';
 import type { RaftEntry } from '#src/consensus/raft/types.ts';

@@ -1,4 +1,7 @@
-/** The view of a `core` run that is shared by the random walk, the state sketch and the liveness check. */
+/**
+ * The interface to a simulated group of Raft state machines, which the random walk, the state summary (sketch.ts) and
+ * the liveness check share.
+ */
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { InFlightMessages } from '../../mail.ts';
 import type { GuaranteeViolation } from '../../world.ts';

@@ -1,4 +1,4 @@
-/** The messages of the world `core`, each with a hash of its content. */
+/** The Raft messages of the search's simulation (`--world core`), each with a hash of its content. */
 import type { NodeId, RaftMessage, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import type { SimMessageEnvelope } from '../../mail.ts';
 

@@ -1,4 +1,7 @@
-/** One run of the world `core`: members, the messages between them, and the checks after each step. */
+/**
+ * One run of a simulated group of Raft state machines: members, the messages between them, and the checks after each
+ * step.
+ */
 import type { ConfigurationChange, NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { Prng } from '#src/sim/random.ts';
 import { InFlightMessages } from '../../mail.ts';

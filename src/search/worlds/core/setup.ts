@@ -1,4 +1,6 @@
-/** The conditions and steps of the world `core`, as plain data, and how the conditions are drawn. */
+/**
+ * The configurations and steps of the Raft simulation (`--world core`) as plain data, and how a configuration is drawn.
+ */
 import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '#src/sim/random.ts';
 import { SHIPPED_SHARE } from '#src/sim/shipped.ts';

@@ -1,6 +1,7 @@
 /**
- * The `core` world: the real Raft cores of 3 to 7 members, without the replica, log files and store. Each message,
- * timer and completed write is a separate step, so the search can produce any ordering of them.
+ * A simulation of Raft alone (`--world core`): the real state machines ("cores") of 3 to 7 members, without the
+ * replica, log files and store. Each message, timer and completed write is a separate step, so the search can produce
+ * any ordering of them.
  * Read next: setup.ts (conditions and steps), member.ts (a core and its disk), history.ts, healing.ts and late-reads.ts
  * (the checks), walk.ts and sketch.ts (search guidance), branching.ts (exhaustive search).
  */

@@ -2,7 +2,7 @@
  * The `federation` world: users change one object in three clusters, while leaders die between two writes, writes to
  * the shared state time out or arrive late, and replicas of that state lag. Every acknowledged change must finally be
  * in effect everywhere, unless a later or concurrent change has superseded it, and no cluster may show a superseded
- * value again. Pods and lost sites are covered by the random runs instead (../../sites/run.ts).
+ * value again. Pods and lost sites are covered by the random runs instead (src/sim/sites/run.ts).
  * Read next: site.ts (the real code and where it is paused), field-history.ts (the verdict), planted-bugs.ts.
  */
 import { propagatedCopyEditsOf } from '#src/api/copy-changes.ts';

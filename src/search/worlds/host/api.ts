@@ -1,6 +1,7 @@
 /**
- * The model of the API in the world `host`. A request waits in the log, is applied, and is answered, and its changes reach
- * the watches, each when the search says so. Requests are applied in the order in which they were sent, as Raft does.
+ * The model of the API in the simulation of the controller runtime (`--world host`). A request waits in the log, is
+ * applied, and is answered, and its changes reach the watches, each when the search says so. Requests are applied in
+ * the order in which they were sent, as Raft does.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';

@@ -1,4 +1,7 @@
-/** One node of the world `host`: the production controller manager and informers, with the probe as its only controller. */
+/**
+ * One node in the simulation of the controller runtime: the production controller manager and informers, with a test
+ * controller (probe.ts) as its only one.
+ */
 import { type Controllers, createControllers } from '#actors/controllers/controllers.ts';
 import type { HostSafeguards } from '#actors/safeguards.ts';
 import { PODS, REPLICA_SETS, type ResourceRef } from '#src/api/resources.ts';

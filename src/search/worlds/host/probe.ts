@@ -1,7 +1,7 @@
 /**
- * The controller that the world `host` gives to the production host. It keeps a number of Pods, and checks at each call what
- * a controller may assume of its host. So a broken promise is found at once, and not only in the rare order in which it
- * does harm.
+ * A test controller for the production controller runtime (the "host"). It keeps a number of Pods, and checks at each
+ * call what a controller may assume of its host. So a broken promise is found at once, and not only in the rare order
+ * in which it does harm.
  */
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { BY_CONTROLLER_INDEX, type Informers } from '#actors/controllers/informers.ts';

@@ -1,4 +1,7 @@
-/** One run of the world `host`: the steps that are possible, their effects, and the guarantees that concern the store. */
+/**
+ * One run of the simulation of the controller runtime: the possible steps, their effects, and the guarantees that
+ * concern the store.
+ */
 import { QUEUE_KEY_INTERVAL_MS_MAX } from '#actors/controllers/work-queue.ts';
 import type { HostSafeguards } from '#actors/safeguards.ts';
 import { controllerOf, type KubeObject } from '#src/api/object.ts';

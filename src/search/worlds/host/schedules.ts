@@ -1,10 +1,11 @@
 /**
- * The runs of one setup of the world `host`, as a tree for the exhaustive search.
+ * Delay-bounded scheduling for the simulation of the controller runtime (the "host"): the runs of one configuration, as
+ * a tree for the exhaustive search.
  *
- * The host's state is in promises and closures, so it can be neither copied nor compared, and each branch is played from the
- * start. The orders are therefore bounded. The processes have priorities, and the first one that can act does so. A *delay*
- * gives that process the lowest priority from then on. The tree has every run with at most `delays` delays, with each delay
- * and each event at every possible moment.
+ * The host's state is in promises and closures, so it can be neither copied nor compared, and each branch is played
+ * from the start. The orders are therefore bounded. The processes have priorities, and the first one that can act does
+ * so. A *delay* gives that process the lowest priority from then on. The tree has every run with at most `delays`
+ * delays, with each delay and each event at every possible moment.
  */
 import { assert } from '#src/base/errors.ts';
 import { extendSimStepChain, type SimStepChain, simStepChainToArray } from '#src/search/path.ts';

@@ -1,4 +1,4 @@
-/** The situations of the world `host`, and the steps of their runs. */
+/** The configurations in which the controller runtime is simulated (`--world host`), and the steps of their runs. */
 import {
   enumValidator,
   integerRangeValidator,

@@ -1,6 +1,7 @@
 /**
- * The world `host`: the production controller manager, actor host, work queue, writer and informers, between a model of the
- * API and a controller that checks their promises. The world `actors` has a model of the host that assumes those promises.
+ * A simulation of the controller runtime, the "host" (`--world host`): the production controller manager, actor host,
+ * work queue, writer and informers, between a model of the API and a controller that checks their promises. The
+ * controllers' model checker (`--world actors`) has a model of the host that assumes those promises.
  * Read next: probe.ts (the promises), run.ts (the steps), schedules.ts (the orders that are tried).
  */
 import type { HostSafeguardName } from '#actors/safeguards.ts';

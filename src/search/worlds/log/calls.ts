@@ -1,6 +1,6 @@
 /**
- * Draws the calls of the `log` world. All bytes are derived from index and term, so whatever recovery finds can be
- * verified.
+ * Generates random calls to the write-ahead log for its simulation (`--world log`). All bytes are derived from index
+ * and term, so whatever recovery finds can be verified.
  */
 import type { RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { createPrng, type Prng } from '#src/sim/random.ts';

@@ -1,4 +1,4 @@
-/** The machine of the `log` world: a disk that outlives the processes that open the log on it. */
+/** The simulated machine under the write-ahead log: a disk that outlives the processes that open the log on it. */
 import { openWal, type WalOptions } from '#src/consensus/wal/wal.ts';
 import { createSimWorld, type SimNodeClock } from '#src/sim/clock.ts';
 import { createSimDisk, type SimDisk, type SimDiskMedium } from '#src/sim/disk.ts';

@@ -1,4 +1,4 @@
-/** Draws the keys, ranges and transactions of the world `store`. */
+/** Generates random keys, ranges and transactions for the simulation of the store (`--world store`). */
 import {
   ENCRYPTION_MARKER_KEY,
   type TransactionCondition,

@@ -1,6 +1,7 @@
 /**
- * The model of the world `visits`: three nodes, and sites with their Pods. It stands in for controllers, kubelets and
- * programs, and knows the truth that the judge must find out: the share of visitors who get what they came for.
+ * The model of the monitored websites in the simulation of health monitoring: three nodes, and sites with their Pods.
+ * It stands in for controllers, kubelets and programs, and knows the ground truth that the monitoring must find out:
+ * the share of visitors whose requests succeed.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENT_REVISION_ANNOTATION, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';

@@ -1,4 +1,7 @@
-/** The guarantees of the world `visits`. They read only the texts that a person gets, and the truth of the model. */
+/**
+ * The guarantees that the simulation of website monitoring checks. They read only the notifications that a person gets,
+ * and the model's ground truth.
+ */
 import { assertGuarantee } from '#src/search/modelled.ts';
 import { SIM_SITE_PASSWORD, type SimApplications, type SimSite } from './applications.ts';
 

@@ -1,4 +1,7 @@
-/** The faults of releases 0.6.0 and 0.7.0. Each takes from the real code's inputs or outputs what that release did not have. */
+/**
+ * Bugs that website monitoring had in releases 0.6.0 and 0.7.0, which can be planted again to test the simulation's
+ * checks. Each takes from the real code's inputs or outputs what that release did not have.
+ */
 import type { ObjectIssue } from '#src/health/answers/answers.ts';
 import { CLIENT_GAVE_UP, type RouteAnswers } from '#src/network/ingress/recent-answers.ts';
 import type { Survey } from '#src/health/notifications/notifications.ts';

@@ -1,7 +1,7 @@
 /**
- * The servers of the world `visits`. Real are the routing table, the schedule and verdicts of visits, the proxies' records
- * of visitors, their collection, the judge, the incidents, the outbox and the wording. Models are the sockets, the store
- * of the history, and the elections.
+ * The servers in the simulation of website monitoring. These parts are real: the routing table, the schedule and
+ * verdicts of synthetic requests ("visits"), the proxies' records of visitors, their collection, the health evaluation,
+ * the incidents, the outbox and the wording. The sockets, the store of the history and the elections are models.
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';

@@ -1,7 +1,9 @@
 /**
- * The `visits` world: hours in the life of a few sites, with and without visitors. They break and heal, through
- * elections, drains, rollouts and lost nodes, while the real judge of health decides what a person is told.
- * Read next: checks.ts (the guarantees), servers.ts (what is real and what is a model), applications.ts, planted-bugs.ts.
+ * A simulation of website monitoring (`--world visits`; a visit is a synthetic request): hours in the life of a few
+ * sites, with and without visitors. They break and heal, through elections, drains, rollouts and lost nodes, while the
+ * real health evaluation decides which notifications a person gets.
+ * Read next: checks.ts (the guarantees), servers.ts (what is real and what is a model), applications.ts,
+ * planted-bugs.ts.
  */
 import {
   booleanValidator,

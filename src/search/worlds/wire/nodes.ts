@@ -1,4 +1,7 @@
-/** The processes of the `wire` world: real wires on the simulated connections of the `nodes` tier. */
+/**
+ * The processes in the simulation of peer links: the real link layer (src/consensus/wire/) on the simulated connections
+ * that complete simulated nodes use.
+ */
 import type { CertificateAuthority, Crypto } from '#src/base/ports/crypto.ts';
 import type { LinkTlsCredentials, Transport } from '#src/base/ports/transport.ts';
 import { createWire, type Wire, type WireOptions } from '#src/consensus/wire/wire.ts';

@@ -1,4 +1,7 @@
-/** The byte streams of the world `wire`: both sides write and read at their own pace, and may refuse or cancel. */
+/**
+ * The byte streams in the simulation of peer links: both sides write and read at their own pace, and may refuse or
+ * cancel.
+ */
 import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';
 import { pause } from '#src/base/loop.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';

@@ -1,6 +1,7 @@
 /**
- * The `wire` world: the links of three servers, without replicas. Connections break, stop responding and carry garbage,
- * and processes restart. Whenever no fault is active, every message, request and stream must succeed.
+ * A simulation of the peer links between three servers, without Raft replicas (`--world wire`). Connections break, stop
+ * responding and carry garbage, and processes restart. Whenever no fault is active, every message, request and stream
+ * must succeed.
  * Read next: traffic.ts and streams.ts (the workload and its checks), outsiders.ts (admission), nodes.ts.
  */
 import type { PeerState } from '#src/base/ports/peers.ts';

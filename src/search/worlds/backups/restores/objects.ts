@@ -1,4 +1,7 @@
-/** The application that is restored, and the rules that it meets later. */
+/**
+ * The sample application of the restore simulation, and the quotas, limit ranges and admission policies that it meets
+ * later.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 

@@ -1,6 +1,7 @@
 /**
- * The setups `backups/restores`: an application is restored on a bad day. Rules appear, machines die, and the place and the
- * Pods are slow. The judge is what the real controllers and admission then do with the application.
+ * A simulation of restoring an application under adverse conditions (`--world backups/restores`): quotas and admission
+ * policies appear, machines die, and the backup destination and the Pods are slow. A restore is judged by what the real
+ * controllers and admission then do with the application.
  * Read next: cluster.ts (what is real), machines.ts (what is a model), objects.ts.
  */
 import { isConditionTrue, type KubeObject } from '#src/api/object.ts';

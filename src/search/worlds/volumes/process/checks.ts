@@ -1,4 +1,7 @@
-/** What must become true once the faults have ended, and what the disks must then hold. */
+/**
+ * The final checks of the volume simulation: what must become true once the faults have ended, and what the disks must
+ * then hold.
+ */
 import { Backoff } from '#src/base/backoff.ts';
 import { isBackupSnapshot, isVolumeVerifyPending, volumeSnapshotsToKeep } from '#src/volumes/record.ts';
 import { describeVolumeLossIfNodeLeaves } from '#src/volumes/records/reports.ts';

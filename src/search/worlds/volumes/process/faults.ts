@@ -1,4 +1,4 @@
-/** The faults that may overlap in any way: none of them excuses the loss of flushed data. */
+/** The faults of the volume simulation that may overlap in any way, because none of them may lose flushed data. */
 import type { VolumeProcessCluster } from './cluster.ts';
 import type { VolumeDiskCallKind } from './disk.ts';
 import type { SimVolumeMachine } from './node.ts';

@@ -1,4 +1,7 @@
-/** Scenarios in which a Pod's machine must stop it, and in which it must not. */
+/**
+ * Network partitions in the volume simulation: scenarios in which a machine must stop a Pod that uses a replicated
+ * volume, and in which it must not.
+ */
 import { settleAndCheckVolumes, waitUntilSimConditionsMet } from './checks.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import type { SimVolumeMachine } from './node.ts';

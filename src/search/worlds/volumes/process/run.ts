@@ -1,7 +1,6 @@
 /**
- * The `process` setups of the simulator's `volume` world: the unmodified volume processes of a few nodes, with the
- * controller of the volume records. A run is too expensive to replay for each situation, so each setup gets one random
- * walk.
+ * A simulation of the unmodified volume processes of a few nodes, with the controller of the volume records
+ * (`--world volume/process`). A run is too expensive to replay for each situation, so each setup gets one random walk.
  * Read next: cluster.ts.
  */
 import { FaultScheduler, type SimHost } from '#src/sim/engine.ts';

@@ -1,6 +1,7 @@
 /**
- * Scenarios that could legitimately lose data if combined with other faults, or whose outcome is exactly known. Each
- * starts from a healthy state, checks its own progress, and ends in a healthy state again.
+ * Scripted scenarios of the volume simulation: those that could legitimately lose data if combined with other faults,
+ * or whose outcome is exactly known. Each starts from a healthy state, checks its own progress, and ends in a healthy
+ * state again.
  */
 import { MARKS_FILES } from '#src/volumes/process/folders.ts';
 import { isBackupSnapshot } from '#src/volumes/record.ts';

@@ -1,4 +1,4 @@
-/** The steps that scripted scenarios share. */
+/** The steps that the scripted scenarios of the volume simulation share. */
 import { settleAndCheckVolumes, waitUntilSimConditionsMet } from './checks.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import type { SimVolumeMachine } from './node.ts';

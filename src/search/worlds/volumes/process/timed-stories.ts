@@ -1,4 +1,7 @@
-/** Scenarios that check how long a volume is away, with volumes of gigabytes and links that have a rate. */
+/**
+ * Scenarios that check how long a replicated volume is unavailable, with volumes of gigabytes and links of limited
+ * bandwidth.
+ */
 import { createSimClaim, deleteSimClaim } from './actions.ts';
 import { settleAndCheckVolumes, waitUntilSimConditionsMet } from './checks.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';

@@ -1,6 +1,6 @@
 /**
- * The setups of the `volume` world that run a shared volume (world.ts). A step lets the programs work, starts a fault,
- * or lets a few events pass, so that faults hit requests in flight.
+ * Connects the simulation of a shared volume (world.ts) to the search, as a part of `--world volume`. A step lets the
+ * programs work, starts a fault, or lets a few events pass, so that faults hit requests in flight.
  */
 import { pause } from '#src/base/loop.ts';
 import { FUSE_ROOT_ID } from '#src/volumes/shared/protocol.ts';
