@@ -1,5 +1,5 @@
 /**
- * Parses an experiment on a controller: the fields that a scenario's file has in addition if it names a `controller`.
+ * Parses an experiment on a controller: the fields that a story's file has in addition if it names a `controller`.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { type YamlField, YamlSource } from '#src/lab/fields.ts';

@@ -1,6 +1,6 @@
 /**
  * The fields, steps and faults that each engine (model checker, simulator, real nodes and others) supports in a
- * scenario's file. The parser refuses the rest, and names an engine that supports it. test/lab/story/fields.sim.test.ts
+ * story's file. The parser refuses the rest, and names an engine that supports it. test/lab/story/fields.sim.test.ts
  * plays every entry.
  */
 import { CONTROLLER_FAULT_KINDS } from '#src/lab/controllers/experiment.ts';

@@ -1,5 +1,5 @@
 /**
- * Backward compatibility for scenario files of releases up to 0.7.0: translates their names and syntax, so that no code
+ * Backward compatibility for story files of releases up to 0.7.0: translates their names and syntax, so that no code
  * after the parser knows them.
  */
 import type { KubeObject } from '#src/api/object.ts';

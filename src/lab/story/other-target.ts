@@ -1,5 +1,5 @@
 /**
- * Adapts the scenario of a finding for a replay on simulated or real nodes, which may be another `--target` than the
+ * Adapts the story of a finding for a replay on simulated or real nodes, which may be another `--target` than the
  * one that found it.
  */
 import type { ActorStep } from '#src/search/model-checker/steps.ts';

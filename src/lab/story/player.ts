@@ -1,4 +1,4 @@
-/** Executes a scenario's steps, such as `apply` and `wait`, through the API of a simulated or real cluster. */
+/** Executes a story's steps, such as `apply` and `wait`, through the API of a simulated or real cluster. */
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

@@ -1,5 +1,5 @@
 /**
- * Counts Pods from watch events during a measured scenario: the fewest ready, the most at once, and all that were
+ * Counts Pods from watch events during a measured story: the fewest ready, the most at once, and all that were
  * created. Pure.
  */
 import type { Pod } from '#src/api/objects/pod.ts';

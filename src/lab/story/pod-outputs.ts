@@ -1,6 +1,6 @@
 /**
  * Stand-ins for objects that a chart's own programs would create. Many charts have a Job, an init container or a
- * controller that creates a Secret for a Pod. No program runs in a scenario, so that Pod would wait for ever, and the
+ * controller that creates a Secret for a Pod. No program runs in a story, so that Pod would wait for ever, and the
  * user would be blamed for a limit of the model. The verdict names the objects that this file supplies.
  */
 import type { KubeObject } from '#src/api/object.ts';

@@ -1,5 +1,5 @@
 /**
- * Turns the field `pods` of a measurement into a scripted scenario: one Deployment, its rollouts, and starts of further
+ * Turns the field `pods` of a measurement into a scripted story: one Deployment, its rollouts, and starts of further
  * Pods. Pure.
  */
 import type { KubeObject } from '#src/api/object.ts';

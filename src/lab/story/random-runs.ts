@@ -1,5 +1,5 @@
 /**
- * A safety test that comes before a changed controller is measured: runs the measurement's scenario under random
+ * A safety test that comes before a changed controller is measured: runs the measurement's story under random
  * faults, with all checks.
  */
 import { errorMessageOf, KontikiError, isKontikiError } from '#src/base/errors.ts';

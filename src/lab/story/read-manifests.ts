@@ -1,4 +1,4 @@
-/** Loads the manifests and other files that a scenario's file refers to. */
+/** Loads the manifests and other files that a story's file refers to. */
 import { decodeObjectOfKind } from '#src/api/decode.ts';
 import { findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';

@@ -1,5 +1,5 @@
 /**
- * The cluster for a scenario on real server processes. Its worker nodes are fakes that run no containers, so that any
+ * The cluster for a story on real server processes. Its worker nodes are fakes that run no containers, so that any
  * image will do, unless `pods` is `real`.
  */
 import type { Pod } from '#src/api/objects/pod.ts';

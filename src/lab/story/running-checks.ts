@@ -1,5 +1,5 @@
 /**
- * Checks the invariants that hold in every state during a measured scenario, whose steps do not wait for the cluster to
+ * Checks the invariants that hold in every state during a measured story, whose steps do not wait for the cluster to
  * settle. It only reads the events of the measurement's own watches, so it changes no figure.
  */
 import type { KubeObject } from '#src/api/object.ts';

@@ -1,4 +1,4 @@
-/** Runs a scenario on simulated or real nodes once for each seed, and combines the results for the verdict. */
+/** Runs a story on simulated or real nodes once for each seed, and combines the results for the verdict. */
 import { errorMessageOf } from '#src/base/errors.ts';
 import { isExperimentMistake } from '#src/lab/verdict/mistakes.ts';
 import type { LabFinding } from '#src/lab/verdict/verdict.ts';

@@ -1,5 +1,5 @@
 /**
- * Models the containers of a scenario on simulated nodes. As in the model checker, each does what its Pod expects: a
+ * Models the containers of a story on simulated nodes. As in the model checker, each does what its Pod expects: a
  * Job's container succeeds, for example.
  */
 import type { Container } from '#src/api/objects/container.ts';

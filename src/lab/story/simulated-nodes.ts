@@ -1,5 +1,5 @@
 /**
- * The cluster for a scenario in the simulator: three servers, and an agent with the real kubelet for each worker node.
+ * The cluster for a story in the simulator: three servers, and an agent with the real kubelet for each worker node.
  */
 import { KontikiError } from '#src/base/errors.ts';
 import { readExperiment } from '#src/lab/measurement/read.ts';

@@ -1,5 +1,5 @@
 /**
- * The verdict on a scenario that tests Kontiki's own controllers, whether the model checker, the simulator or real
+ * The verdict on a story that tests Kontiki's own controllers, whether the model checker, the simulator or real
  * nodes ran it. Pure.
  */
 import { decideVerdict, type LabEvidence, type LabVerdict } from '#src/lab/verdict/verdict.ts';

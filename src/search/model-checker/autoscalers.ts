@@ -1,6 +1,6 @@
 /**
  * The production controller of HorizontalPodAutoscalers in the model checker. Its memory is part of the explored state,
- * and its metrics follow from the scenario's `load` steps.
+ * and its metrics follow from the story's `load` steps.
  *
  * An autoscaler syncs every 15 s forever, so no state would be at rest, and each would differ by its time. But a sync
  * that has not scaled is repeated exactly, until an input changes or something leaves a window of its history. The

@@ -1,4 +1,4 @@
-/** Generates random scenarios, too large to check exhaustively, for the coverage-guided search of the controllers. */
+/** Generates random stories, too large to check exhaustively, for the coverage-guided search of the controllers. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Prng } from '#src/sim/random.ts';
 import type { StoryStep } from '#src/sim/story/steps.ts';

@@ -1,5 +1,5 @@
 /**
- * The built-in invariants ("guarantees") that are checked in every scenario, written from Kubernetes' documentation of
+ * The built-in invariants ("guarantees") that are checked in every story, written from Kubernetes' documentation of
  * each kind. They read the store, never a cache, and share no code with the controllers.
  *
  * A controller cannot know of an edit that its cache has not seen. So after several edits, a limit is the most generous

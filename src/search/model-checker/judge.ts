@@ -1,6 +1,6 @@
 /**
  * Evaluates the built-in guarantees and a user's invariants on the states that the model checker reaches in one
- * scenario, and memoizes the results.
+ * story, and memoizes the results.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

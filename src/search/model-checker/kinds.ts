@@ -1,4 +1,4 @@
-/** The kinds that the model checker's API serves: the built-in ones, and those of the scenario's CRDs. */
+/** The kinds that the model checker's API serves: the built-in ones, and those of the story's CRDs. */
 import { kindOfCrdVersion } from '#src/api/custom/custom-kinds.ts';
 import { type ApiKind, BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';

@@ -1,4 +1,4 @@
-/** Decides from a scenario's manifests and steps whether it can matter which of several fitting nodes a Pod gets. */
+/** Decides from a story's manifests and steps whether it can matter which of several fitting nodes a Pod gets. */
 import { hostPortsOf } from '#src/api/host-ports.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';

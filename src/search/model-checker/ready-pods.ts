@@ -1,5 +1,5 @@
 /**
- * The availability of Services during a scenario: the fewest ready Pods behind each, and the check of the file's
+ * The availability of Services during a story: the fewest ready Pods behind each, and the check of the file's
  * `expect`.
  */
 import type { Pod } from '#src/api/objects/pod.ts';

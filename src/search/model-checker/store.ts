@@ -1,7 +1,7 @@
 /**
  * Applies the writes of the model checker with the real API registry: defaults, validation, admission, patches,
  * finalizers and graceful deletion. Each write runs once for each version that it meets, on a store that holds only
- * that object and the scenario's fixed objects. So rules that span objects, such as quotas, are not modelled. Only an
+ * that object and the story's fixed objects. So rules that span objects, such as quotas, are not modelled. Only an
  * eviction sees more.
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';

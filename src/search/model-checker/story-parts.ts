@@ -1,6 +1,6 @@
 /**
- * Splits a scenario into one for each workload, which the model checker searches separately. The number of runs with
- * two deviations from the fault-free order grows with the square of a scenario's size, so a large workload would use up
+ * Splits a story into one for each workload, which the model checker searches separately. The number of runs with
+ * two deviations from the fault-free order grows with the square of a story's size, so a large workload would use up
  * the time in which a small one's bug is found. Pure.
  */
 import type { KubeObject } from '#src/api/object.ts';

@@ -1,4 +1,4 @@
-/** Coverage counters for all runs of one scenario: how often each check applied, and which faults happened. */
+/** Coverage counters for all runs of one story: how often each check applied, and which faults happened. */
 import { matchesAnyWildcard } from '#src/base/wildcards.ts';
 import type { CheckAnswer, CheckCount, ExcuseCount } from '#src/sim/check.ts';
 import { type ModuleCalls, isModuleUncalled, listUncalledParts } from '#src/sim/module-calls.ts';

@@ -1,4 +1,4 @@
-/** The model of the user: turns a scenario's objects and steps into API writes, as kubectl would send them. */
+/** The model of the user: turns a story's objects and steps into API writes, as kubectl would send them. */
 import { findKindByName } from '#src/api/kinds.ts';
 import { type KubeObject, deepEqual } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';

@@ -1,5 +1,5 @@
 /**
- * The binding of PersistentVolumeClaims in the model checker: in which scenarios the production controllers do it, and
+ * The binding of PersistentVolumeClaims in the model checker: in which stories the production controllers do it, and
  * the check of their result.
  */
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';

@@ -1,5 +1,5 @@
 /**
- * The reduced state graph, for a scenario whose full graph (../model.ts) is too large. Its paths are paths of the full
+ * The reduced state graph, for a story whose full graph (../model.ts) is too large. Its paths are paths of the full
  * graph, so its findings are real. Up to generated names it has every content of the store and every state at rest,
  * which is all that guarantees read.
  *

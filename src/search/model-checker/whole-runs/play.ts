@@ -1,5 +1,5 @@
 /**
- * Runs a scenario once to its end in the model checker: in the default, fault-free order, apart from the given
+ * Runs a story once to its end in the model checker: in the default, fault-free order, apart from the given
  * deviations.
  */
 import type { GuaranteeViolation, SimGraphFinding } from '#src/search/world.ts';

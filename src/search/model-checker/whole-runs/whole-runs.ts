@@ -1,5 +1,5 @@
 /**
- * A bounded search over complete runs of a scenario. It plays the calm run (no faults, no stale caches, no early
+ * A bounded search over complete runs of a story. It plays the calm run (no faults, no stale caches, no early
  * steps), then every run with one deviation from it, then with two, and so on. Most checks apply only once the cluster
  * has settled, which a breadth-first search of a large graph hardly ever reaches, and every one of these runs does.
  * Read next: deviations.ts, play.ts; src/lab/exhaustive/levels.ts (how far to go).
