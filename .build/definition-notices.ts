@@ -1,4 +1,7 @@
-/** Credits the projects whose API definitions a release contains. A definition of a group that is not listed here stops the build. */
+/**
+ * Credits the projects whose API definitions a release contains, and Kubernetes for the behaviour and messages that follow its source.
+ * A definition of a group that is not listed here stops the build.
+ */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -34,5 +37,7 @@ export function noticesOfDefinitions(root: string): string[] {
       }),
   );
   const builtIn = "Kubernetes' API types, their descriptions, and the default roles, priority classes and flow schemas";
-  return [noticeOf(builtIn, ofKubernetes('kubernetes/kubernetes')), ...ofGroups];
+  const followed =
+    "The behaviour and messages of the API server, controllers, scheduler and kubelet, which follow Kubernetes' source";
+  return [...[builtIn, followed].map((what) => noticeOf(what, ofKubernetes('kubernetes/kubernetes'))), ...ofGroups];
 }

@@ -1,7 +1,7 @@
 /**
  * Writes the licence notices of what a build contains of others. The packages come from esbuild's record of its inputs and from the
  * folders that are shipped, so there is no list to keep up. Each bundle has its notices beside it, and a release joins them.
- * Read next: definition-notices.ts (API definitions), system-notices.ts (the programs in the image).
+ * Read next: definition-notices.ts (API definitions, and what follows Kubernetes' source), system-notices.ts (the programs in the image).
  */
 import { globSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
