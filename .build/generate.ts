@@ -20,6 +20,7 @@ const FROM_SOURCES = [
   'conformance',
   'differences',
   'fields',
+  'folder-sizes',
   'node-settings',
 ];
 const ROOT = join(import.meta.dirname, '..');

@@ -6,6 +6,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
+import { measureFolders } from '#test/support/folder-sizes.ts';
+import { partOf } from '#test/support/page-part.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const page = ['docs/ARCHITECTURE.md', 'docs/CONTRIBUTING.md', 'docs/developers/internals.md']
@@ -21,9 +23,22 @@ const NAMED = /`([\w./-]+\.\w+)` \(`(\w+)`\)/g;
 test('the developer documentation has a table row with the entry file of every source folder', (t) => {
   const rows = [...page.matchAll(FOLDER_ROW)].map(([, folder = '', entry]) => ({ folder, entry }));
   const folders = readdirSync(join(root, 'src'), { withFileTypes: true }).filter((entry) => entry.isDirectory());
-  const wanted = ['actors', 'cluster-config', ...folders.map(({ name }) => `src/${name}`)];
+  const wanted = ['actors', ...folders.map(({ name }) => `src/${name}`)];
   t.deepEqual(rows.map(({ folder }) => folder).toSorted(), wanted.toSorted());
   for (const { folder, entry = '' } of rows) t.true(existsSync(join(root, folder, entry)), `${folder} has no ${entry}`);
+});
+
+/** Rounding takes up to 5 % of this. The rest spares most commits a new table. */
+const SIZE_DRIFT_MAX = 0.15;
+
+test('the sizes of the source folders and their groups are about right', (t) => {
+  const sizes = measureFolders(partOf('folder-sizes.ts'));
+  t.is(sizes.length, [...page.matchAll(FOLDER_ROW)].length + 4, 'every folder has a size, and so have the four groups');
+  for (const { name, stated, counted } of sizes)
+    t.true(
+      Math.abs(stated - counted) <= counted * SIZE_DRIFT_MAX,
+      `${name} has ${counted} lines, not ${stated}; run 'npm run generate -- folder-sizes'`,
+    );
 });
 
 test('every path in the developer documentation exists, relative to the repository root', (t) => {
@@ -89,6 +104,18 @@ test('the sources have no import cycles, including type imports', (t) => {
   // To avoid a cycle, declare a type in the lower-level file that needs it, or below. A component declares its own
   // interface for what it uses of higher-level components.
   t.deepEqual(circlesIn(imports), []);
+});
+
+test('the core imports no other group of folders', (t) => {
+  const core = partOf('folder-sizes.ts').split('| **Assembly')[0]!;
+  const folders = [...core.matchAll(FOLDER_ROW)].map(([, folder]) => `${folder}/`);
+  const isCore = (file: string): boolean => folders.some((folder) => file.startsWith(folder));
+  const imported = [...importsOf()].flatMap(([file, imports]) => (isCore(file) ? imports : []));
+  t.true(imported.length > 1000, 'the pattern finds the imports');
+  t.deepEqual(
+    imported.filter((file) => !isCore(file)),
+    [],
+  );
 });
 
 test('circlesIn detects an import cycle in a sample graph', (t) => {
