@@ -233,10 +233,12 @@ export class SimFederationUsers {
     let status = await this.#patch(site, name, body, '/scale');
     const isCertain = status === 404;
     // An unanswered request may take effect at any time, so retry until it succeeds. After a 404, retry in the owner
-    // cluster, which always has the object.
+    // cluster, which always has the object, once it has taken the earlier counts: one that reached it later would win.
+    const { home } = this.#options;
     while (status !== 200 && !isCertain) {
       await new Promise<void>((resolve) => void this.#options.sites.world.after(RETRY_MS, resolve));
-      status = await this.#patch(status === 404 ? this.#options.home : site, name, body, '/scale');
+      if (status === 404) site = home;
+      if (site !== home || this.#knowsNumber(home, name)) status = await this.#patch(site, name, body, '/scale');
     }
     this.#isScaling = false;
     if (status !== 200) return;
