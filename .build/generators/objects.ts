@@ -192,9 +192,9 @@ export function objectsSources(): Map<string, string> {
     for (const root of roots) visit(root.startsWith(META) ? root : `io.k8s.api.${root}`, homes, file);
     const types = [...homes].filter(([, home]) => home === file).map(([name]) => name);
     const header = `/**
- * TypeScript shapes of the served kinds and what they are made of.
+ * TypeScript types of some Kubernetes kinds and of their fields.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
- * Made by .build/generators/objects.ts from the table of type facts.
+ * Generated from src/api/facts by 'npm run generate'; do not edit.
  */
 `;
     const imports = importsOf(file, types, homes).map((statement) => `${statement}\n`);

@@ -1,7 +1,7 @@
 /**
- * TypeScript shapes of the served kinds and what they are made of.
+ * TypeScript types of some Kubernetes kinds and of their fields.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
- * Made by .build/generators/objects.ts from the table of type facts.
+ * Generated from src/api/facts by 'npm run generate'; do not edit.
  */
 import type { ObjectMeta } from '../object.ts';
 import type { PodTemplateSpec } from './pod.ts';

@@ -1,4 +1,4 @@
-/** The kind table rows of networking.k8s.io. */
+/** Declares the kinds of networking.k8s.io that the API serves. */
 import type { ApiKindDefinition } from '../kind.ts';
 import * as networking from '../tables/networking.ts';
 import { STATUS_SUBRESOURCE } from './subresources.ts';

@@ -1,4 +1,4 @@
-/** The kind table rows for the core group's volumes and for storage.k8s.io. */
+/** Declares the storage kinds that the API serves: PersistentVolumes, their claims, and those of storage.k8s.io. */
 import type { ApiKindDefinition } from '../kind.ts';
 import * as storage from '../tables/storage.ts';
 import { STATUS_SUBRESOURCE } from './subresources.ts';

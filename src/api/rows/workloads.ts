@@ -1,4 +1,4 @@
-/** The kind table rows for apps, batch, autoscaling, policy, and the core group's workloads. */
+/** Declares the workload kinds that the API serves: those of the groups core, apps, batch, autoscaling and policy. */
 import type { ApiKindDefinition } from '../kind.ts';
 import * as autoscaling from '../tables/autoscaling.ts';
 import * as policy from '../tables/policy.ts';

@@ -1,6 +1,6 @@
 /**
- * The legacy keys of earlier releases, which encrypt all Secrets of a cluster with one key and give it to every member.
- * They are kept in a Secret in `kube-system`, in order to read the Secrets of clusters that are not upgraded yet. This
+ * Earlier releases encrypt all federated Secrets of a cluster with one key, which all member clusters get.
+ * These keys are kept in a Secret in `kube-system`, in order to read the Secrets of clusters that are not upgraded yet. This
  * release encrypts nothing of its own with them.
  */
 import { isApiError } from '#src/api/api-error.ts';

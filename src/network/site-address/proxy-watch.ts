@@ -1,4 +1,4 @@
-/** Asks this node's proxy twice a second which ports it has open at the sites' address. */
+/** Asks this node's Ingress proxy twice a second which ports it has open on the virtual IP of the sites. */
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { SiteAddressPorts } from '#src/base/ports/dataplane.ts';

@@ -4,8 +4,8 @@
  * - /prometheus/namespaces/NS/api/v1/…: the series of one namespace, for users who may `get` pods.metrics.k8s.io there
  * - …/federate: the newest samples as text, in place of api/v1/…
  * - …/-/ready, …/-/healthy: whether this node's metrics history responds
- * - /prometheus/api/v1/write: accepts samples from users who may `create` at this path; `post` is the verb for readers'
- *   queries
+ * - /prometheus/api/v1/write: accepts samples from users who may `create` at this path; `post` would not do, as
+ *   readers already have it for their queries
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { errorMessageOf, isKontikiError } from '#src/base/errors.ts';

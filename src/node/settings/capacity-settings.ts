@@ -1,4 +1,4 @@
-/** The rows of the settings `hostShare`, `reserved` and `store`, and how much of its machine a node offers to Pods. Pure. */
+/** Declares the node settings `hostShare`, `reserved` and `store`, and how much of its machine a node offers to Pods. Pure. */
 import {
   formatBinaryQuantity,
   isQuantity,

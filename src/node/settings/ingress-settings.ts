@@ -1,4 +1,4 @@
-/** The rows of the setting `ingress`, which configures how this node accepts external traffic. Pure. */
+/** Declares the node setting `ingress`, which configures how this node accepts external traffic. Pure. */
 import { parseCidr } from '#src/base/cidr.ts';
 import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';

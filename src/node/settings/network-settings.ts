@@ -1,4 +1,4 @@
-/** The rows of the settings `api`, `peer`, `ranges`, `network` and `dns`. Pure. */
+/** Declares the node settings `api`, `peer`, `ranges`, `network` and `dns`. Pure. */
 import { isInAddressPool, parseAddressRange } from '#src/api/address-pool.ts';
 import { ipv6RangeErrorMessage, type Ipv6Ranges } from '#src/api/dual-stack.ts';
 import { dns1123SubdomainErrors } from '#src/api/names.ts';

@@ -1,4 +1,4 @@
-/** The rows of the setting `times`, and the constraints between them. Pure. */
+/** Declares the node setting `times`, and the constraints between them. Pure. */
 import { integerRangeValidator, invalidFieldError } from '#src/base/validators.ts';
 import type { ReplicaSettings } from '#src/consensus/replica/settings.ts';
 import { FEDERATION_TIMES } from '#src/federation/settings.ts';

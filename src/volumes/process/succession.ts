@@ -1,5 +1,5 @@
 /**
- * Decides when this process hands its volumes to a new release, and releases them for it.
+ * During an upgrade, decides when the volume process hands its volumes to that of the new version, and lets go of them.
  * Read next: handover.ts (starts the successor), call-queue.ts.
  */
 import { dirname } from 'node:path';
