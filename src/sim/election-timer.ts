@@ -1,10 +1,6 @@
 /** Reads the election timer of a simulated node, and makes it expire early. */
+import type { ElectionTimer } from './election-timer-state.ts';
 import type { SimNode } from './node.ts';
-
-export type ElectionTimer =
-  | { state: 'running'; leftMs: number; lengthMs: number }
-  /** A leader has no election timer. The core of a node whose disk hangs gets no ticks. */
-  | { state: 'leading' | 'down' | 'frozen' | 'diskHangs' };
 
 /** Reading changes nothing in the run. */
 export function readElectionTimer({ process }: SimNode): ElectionTimer {

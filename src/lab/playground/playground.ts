@@ -30,7 +30,8 @@ import {
   type PlaygroundScript,
   RUN_MS_MAX,
 } from './script.ts';
-import { readTraffic, type Traffic } from './traffic.ts';
+import { readTraffic } from './read-traffic.ts';
+import type { Traffic } from './traffic.ts';
 
 const USER = { user: 'playground', groups: ['system:masters', 'system:authenticated'] };
 /** The timeline gets its lines about Pods at multiples of this, so that a replay has the same lines. */
