@@ -1,7 +1,8 @@
 /** Tests the child processes through which a node reaches folders of backups. Opening a FIFO hangs like a dead share. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,6 +12,9 @@ import { freeBuffer } from '#src/base/free-buffer.ts';
 import type { Problems } from '#src/base/ports/problems.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { BackupFolders, FOLDER_LIMITS_MS } from '#src/host/backup-folders/backup-folders.ts';
+import { FOLDER_PROTOCOL } from '#src/host/backup-folders/folder-data.ts';
+import type { FolderAnswer } from '#src/host/backup-folders/folder-process.ts';
+import { PROGRAM_ENTRY_PATH } from '#src/local/processes.ts';
 import { eventually } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { canMountShare, SlowShare } from '#test/support/slow-share.ts';
@@ -51,6 +55,24 @@ test('files go through the child unchanged, with the faults of a disk, and the r
   t.deepEqual(await folders.open(folder).measure?.(['absent', 'a/b.pack']), [undefined, bytes.length]);
   t.deepEqual(await folders.inspect(folder, folder), { isOnDataDisk: true });
 });
+
+for (const [sender, protocol, isServed] of [
+  ['0.9.0', undefined, true],
+  ['a release with other messages', FOLDER_PROTOCOL + 1, false],
+] as const)
+  test(`the child ${isServed ? 'serves' : 'refuses'} a node of ${sender}`, async (t) => {
+    const { folder } = scene(t);
+    const child = spawn(process.execPath, [PROGRAM_ENTRY_PATH, 'backup-folder'], {
+      stdio: ['ignore', 'ignore', 'inherit', 'ipc', 'pipe'],
+      serialization: 'advanced',
+    });
+    t.teardown(() => void child.kill('SIGKILL'));
+    child.send({ protocol, id: 1, folder, method: 'makeDirectory', args: ['made'] });
+    let answer: FolderAnswer | undefined;
+    while (answer?.id !== 1) [answer] = (await once(child, 'message')) as [FolderAnswer];
+    t.regex(answer.fault?.message ?? 'served', isServed ? /^served$/ : /restart this node/);
+    t.is(existsSync(join(folder, 'made')), isServed);
+  });
 
 test('puts at the same time each store their own bytes, also an empty one and those beside one that fails', async (t) => {
   const { folder, target } = scene(t);

@@ -24,7 +24,7 @@ import type { DiskFile } from '#src/base/ports/disk.ts';
 import type { ProblemKind, Problems } from '#src/base/ports/problems.ts';
 import { LOW_MEMORY_V8_FLAGS } from '#src/drivers/companions.ts';
 import { readMountinfo } from '#src/drivers/docker/hidden-mounts.ts';
-import { FOLDER_DATA_FD, type SendFolderData, serveFolderData } from './folder-data.ts';
+import { FOLDER_DATA_FD, FOLDER_PROTOCOL, type SendFolderData, serveFolderData } from './folder-data.ts';
 import { mountIdsOf } from './folder-mount.ts';
 import type { FolderAnswer, FolderCall, FolderMessage, FolderMethods } from './folder-process.ts';
 
@@ -232,7 +232,8 @@ class FolderProcess {
     const result = await this.#calls.call((id) => {
       const limitMs = TRANSFERS.has(method) ? limitsMs.transfer : limitsMs.lookup;
       // A failure to send means that the child has ended, which its exit reports.
-      this.#child.send({ id, method, folder: this.folder, args } satisfies FolderCall, () => undefined);
+      const call: FolderCall = { protocol: FOLDER_PROTOCOL, id, method, folder: this.folder, args };
+      this.#child.send(call, () => undefined);
       if (bytes !== undefined) this.#sendData?.(id, bytes);
       this.#waiting.set(id, { sinceMs: clock.monotonicMs(), limitMs, mounts: this.#options.mounts() });
     });

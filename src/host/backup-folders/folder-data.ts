@@ -7,6 +7,12 @@ import { byteFrameHead, createByteFrameParser } from '#src/drivers/byte-frames.t
 
 export const FOLDER_DATA_FD = 4;
 
+/**
+ * The version of the calls and frames. The child starts from the program's files, which an update in place may have
+ * replaced under a running node. Raise it with any change that the other side would misread.
+ */
+export const FOLDER_PROTOCOL = 1;
+
 /** Sends the bytes of a call. They must stay as they are until `sent`, or until the other side has answered. */
 export type SendFolderData = (id: number, bytes: Uint8Array, sent?: () => void) => void;
 

@@ -10,7 +10,7 @@ import { mapAhead } from '#src/base/map-ahead.ts';
 import type { DiskFile } from '#src/base/ports/disk.ts';
 import { localPathOfEngineHostFile } from '#src/drivers/system/node-container.ts';
 import { createBackupDiskInspector, openBackupDirectory } from '../backup-disk.ts';
-import { FOLDER_DATA_FD, serveFolderData } from './folder-data.ts';
+import { FOLDER_DATA_FD, FOLDER_PROTOCOL, serveFolderData } from './folder-data.ts';
 import { followLinks } from './folder-mount.ts';
 import { watchListing } from './listing-progress.ts';
 
@@ -20,6 +20,8 @@ const REPORT_MS = 1000;
 export type FolderMethods = ReturnType<typeof methodsOf>;
 
 export interface FolderCall {
+  /** Absent up to 0.9.0, whose version is 1. */
+  protocol?: number;
   id: number;
   folder: string;
   method: keyof FolderMethods;
@@ -56,8 +58,10 @@ export function serveBackupFolder(): void {
   const arrivals = new Map<number, PromiseWithResolvers<Uint8Array>>();
   const arrivalOf = (id: number) => arrivals.get(id) ?? arrivals.set(id, Promise.withResolvers()).get(id)!;
   const sendData = serveFolderData(new Socket({ fd: FOLDER_DATA_FD }), (id, bytes) => arrivalOf(id).resolve(bytes));
-  const answer = async ({ id, folder, method, args }: FolderCall): Promise<FolderAnswer> => {
+  const answer = async ({ protocol = 1, id, folder, method, args }: FolderCall): Promise<FolderAnswer> => {
     try {
+      if (protocol !== FOLDER_PROTOCOL)
+        throw new KontikiError('BACKUP_FOLDER', "Kontiki's files have been replaced by another release's; restart this node", 'later');
       const methods = methodsOf(folder, files, {
         advanced: () => send({ advanced: id }),
         takeBytes: () => arrivalOf(id).promise.finally(() => arrivals.delete(id)),
