@@ -106,6 +106,11 @@ export const STORY_FLAGS = {
   sample: { type: 'boolean', meaning: 'search random orders of steps instead' },
   seed: { type: 'string', value: 'N', default: '1', meaning: 'the seed of a sample, or of the first run on nodes' },
   seeds: { type: 'string', value: 'COUNT', meaning: 'the number of runs on nodes (default: 10 simulated, 3 real)' },
+  workers: {
+    type: 'string',
+    value: 'COUNT',
+    meaning: 'how many stories are searched side by side (default: one per core)',
+  },
   data: MEASUREMENT_FLAGS.data,
   port: MEASUREMENT_FLAGS.port,
   ...VERDICT_FLAGS,

@@ -1,4 +1,4 @@
-/** Searches the stories of one file on all cores. This process takes part, so a small file waits for no other to start. */
+/** Searches the stories of one file on all cores, or with `--workers` processes. This process takes part, so a small file waits for no other to start. */
 import { fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
@@ -7,7 +7,7 @@ import { KontikiError } from '#src/base/errors.ts';
 import { verdictOfError } from '#src/lab/verdict/mistakes.ts';
 import { type LabVerdict, OUTCOME_EXIT_CODES } from '#src/lab/verdict/verdict.ts';
 import type { ActorStory } from '#src/search/model-checker/story.ts';
-import type { ParsedFlags } from '../usage.ts';
+import { type ParsedFlags, readIntegerFlag } from '../usage.ts';
 
 /** What a search takes when it reaches `GRAPH_STATES_MAX`. */
 const SEARCH_BYTES_MAX = 2e9;
@@ -43,7 +43,9 @@ export async function* searchStoriesInParallel(
     verdicts.push(promise);
     return { story, resolve };
   };
-  const count = Math.min(stories.length, availableParallelism(), process.availableMemory() / SEARCH_BYTES_MAX);
+  const asked = readIntegerFlag(flags, 'workers', 0, { min: 0, max: 256 });
+  const room = asked || Math.min(availableParallelism(), process.availableMemory() / SEARCH_BYTES_MAX);
+  const count = Math.min(stories.length, room);
   const workers = Array.from({ length: Math.floor(count) - 1 }, () => startWorker(claim, flags));
   const endWorkers = (): void => workers.forEach((worker) => worker.kill('SIGKILL'));
   const interruptWorkers = (): void => workers.forEach((worker) => worker.kill('SIGINT'));

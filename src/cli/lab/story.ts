@@ -18,7 +18,7 @@ import { loadActorsSimWorld } from '#src/lab/real/simulation/worlds.ts';
 import { type ParsedFlags, readChoiceFlag, readIntegerFlag } from '../usage.ts';
 import { readExperimentFileText, storyFilesBeside } from '#src/lab/real/file.ts';
 import { replayCommandOf, saveFinding } from './finding-files.ts';
-import { refuseOtherFlags } from './run-flags.ts';
+import { refuseOtherFlags, warnOfIdleFlags } from './run-flags.ts';
 import { playStorySeeds } from './story-nodes.ts';
 import { searchStoriesInParallel } from './story-workers.ts';
 import { reportOfRun, VERDICT_FLAGS, VerdictWriter } from './verdict-writer.ts';
@@ -62,7 +62,12 @@ export function createStoryRunner({ target, flags, signal }: StoryRunRequest) {
     simulator: ['seed', 'seeds'],
     local: ['seed', 'seeds', 'data', 'port'],
   };
-  refuseOtherFlags(flags, ['target', 'details', ...taken[target], ...Object.keys(VERDICT_FLAGS)], `--target ${target}`);
+  refuseOtherFlags(
+    flags,
+    ['target', 'details', 'workers', ...taken[target], ...Object.keys(VERDICT_FLAGS)],
+    `--target ${target}`,
+  );
+  if (target !== 'exhaustive') warnOfIdleFlags(flags, ['workers'], 'is for the search: nodes play one run at a time');
   const first = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const count = readIntegerFlag(flags, 'seeds', target === 'local' ? 3 : 10, { min: 1, max: 10_000 });
   const seconds = readIntegerFlag(flags, 'seconds', 60, { min: 1, max: 24 * 3600 });

@@ -61,7 +61,11 @@ export function serveBackupFolder(): void {
   const answer = async ({ protocol = 1, id, folder, method, args }: FolderCall): Promise<FolderAnswer> => {
     try {
       if (protocol !== FOLDER_PROTOCOL)
-        throw new KontikiError('BACKUP_FOLDER', "Kontiki's files have been replaced by another release's; restart this node", 'later');
+        throw new KontikiError(
+          'BACKUP_FOLDER',
+          "Kontiki's files have been replaced by another release's; restart this node",
+          'later',
+        );
       const methods = methodsOf(folder, files, {
         advanced: () => send({ advanced: id }),
         takeBytes: () => arrivalOf(id).promise.finally(() => arrivals.delete(id)),

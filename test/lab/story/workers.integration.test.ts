@@ -40,3 +40,17 @@ for (const [outcome, invariant, reason] of [
     t.is(second!.outcome, outcome);
     t.regex(second!.reasons[0]!, reason);
   });
+
+test('with --workers 1, this process searches every story', async (t) => {
+  const story = SMALL_STORIES.find(({ name }) => name === 'a Service')!;
+  const children: boolean[] = [];
+  const play = ({ name }: ActorStory) => {
+    children.push(process.getActiveResourcesInfo().includes('ProcessWrap'));
+    return Promise.resolve(verdictOfError(name, new Error('played here')));
+  };
+  // The processes of the tests above were killed, and may not have exited yet.
+  while (process.getActiveResourcesInfo().includes('ProcessWrap')) await sleep(50);
+  const flags = { values: { workers: '1' }, positionals: [] };
+  await Array.fromAsync(searchStoriesInParallel([story, story], { play, flags, signal: new AbortController().signal }));
+  t.deepEqual(children, [false, false]);
+});
