@@ -256,6 +256,7 @@ export const DELETED_MODULES: readonly string[] = [
   'src/volumes/process/orphaned-pods.ts',
   'src/drivers/volume-write-thread.ts',
   'actors/container/stepper.ts',
+  'actors/node/stateless-pods.ts',
   'actors/unstarted-scope.ts',
   'src/api/facts/scheduling-v1alpha3.ts',
   'src/api/validation/access.ts',

@@ -19,7 +19,7 @@ import { briefLab, removeFolder } from './story/play.ts';
 
 /** The release 02238fc had no experiments. */
 const EARLIER = ['131a2ba', 'f722ae9', '6e15595e', '98305fa8', 'b16e4b65', '69054a0b', '51ee9c0b', '676d08fa'];
-const RELEASES = [...new Set([...EARLIER, '9db95e80', LAST_RELEASE])];
+const RELEASES = [...new Set([...EARLIER, '9db95e80', '39dceaac', LAST_RELEASE])];
 
 /** These must fail in this way, the first two on purpose. All others must pass, and so meet their `expect`. */
 const FINDINGS: Record<string, RegExp> = {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { PROJECT } from './lab.ts';
 
 /** The commit of the newest published release. Raise it with the first change after a release. */
-export const LAST_RELEASE = '39dceaac';
+export const LAST_RELEASE = '8eae35f5';
 
 /** False in a shallow clone. */
 export const hasCommit = (commit: string): boolean =>
