@@ -5,6 +5,7 @@
 import { assert } from '#src/base/errors.ts';
 import type { WorkCosts } from '#src/sim/work-costs.ts';
 import type { SimWorld } from './clock.ts';
+import { PausableTime } from './pausable-time.ts';
 
 /**
  * A turn takes requests for this much work, and leaves the others waiting. A real process reads a bounded amount from each
@@ -19,15 +20,45 @@ const TURN_REQUESTS_MS = 50;
 const LONG_REQUEST_MS = 5;
 
 export class ProcessWork {
-  /** The requests that wait for their work or get it, in all processes. */
-  queuedRequests = 0;
+  readonly #world: SimWorld;
   readonly #costs: WorkCosts;
-  readonly #queues: ReadonlyMap<string, ProcessQueue>;
+  readonly #queues: Map<string, ProcessQueue>;
+  readonly #drawRequestMs: (() => number) | undefined;
 
-  /** `names` are the processes whose work takes time. */
-  constructor(world: SimWorld, costs: WorkCosts, names: readonly string[]) {
+  /** `names` are the processes whose work takes time. `drawRequestMs` replaces the fixed cost of a request. */
+  constructor(world: SimWorld, costs: WorkCosts, names: readonly string[], drawRequestMs?: () => number) {
+    this.#world = world;
+    this.#drawRequestMs = drawRequestMs;
     this.#costs = costs;
     this.#queues = new Map(names.map((name) => [name, new ProcessQueue(world, costs.turnMs ?? 0)]));
+  }
+
+  /** The requests that wait for their work or get it, in all processes. */
+  get queuedRequests(): number {
+    let count = 0;
+    for (const { requests } of this.#queues.values()) count += requests;
+    return count;
+  }
+
+  /** A paused process does no work, and its queue grows. */
+  setPaused(name: string, isPaused: boolean): void {
+    const queue = this.#queues.get(name);
+    queue?.time.setPaused(isPaused);
+    if (isPaused) for (const listener of queue?.pauseListeners ?? []) listener();
+  }
+
+  /** A process loses its queue when it dies. What was in it still ends, so that no caller waits for ever. */
+  crash(name: string): void {
+    const old = this.#queues.get(name);
+    if (old === undefined) return;
+    const { busyMs, revision, paidWrites } = old;
+    const next = Object.assign(new ProcessQueue(this.#world, this.#costs.turnMs ?? 0), {
+      busyMs,
+      revision,
+      paidWrites,
+    });
+    this.#queues.set(name, next);
+    old.time.setPaused(false);
   }
 
   /** Returns true if messages between these two cost anything. A client's traffic is part of its request. */
@@ -48,11 +79,27 @@ export class ProcessWork {
   /** Charges the member that gets `count` writes with values of `bytes` in all, and calls `begin` when it is their turn. */
   request(name: string, { count, bytes }: { count: number; bytes: number }, begin: () => void): void {
     this.#queueOf(name).paidWrites += count;
-    this.#takeRequest(name, count * this.#costs.requestMs + this.#bytesMs(bytes), begin);
+    this.#takeRequest(name, this.#requestsMs(count) + this.#bytesMs(bytes), begin);
   }
 
   read(name: string, begin: () => void): void {
-    this.#takeRequest(name, this.#costs.readMs ?? this.#costs.requestMs, begin);
+    this.#takeRequest(name, this.#costs.readMs ?? this.#requestsMs(1), begin);
+  }
+
+  /** Resolves when the read has had its work, or the process is paused: its client must then be able to time out. */
+  readUnlessPaused(name: string): Promise<void> {
+    const { time, pauseListeners } = this.#queueOf(name);
+    return new Promise((resolve) => {
+      const end = (): void => resolve(void pauseListeners.delete(end));
+      pauseListeners.add(end);
+      this.read(name, end);
+      if (time.isPaused) end();
+    });
+  }
+
+  #requestsMs(count: number): number {
+    if (this.#drawRequestMs === undefined) return count * this.#costs.requestMs;
+    return Array.from({ length: count }, this.#drawRequestMs).reduce((sum, ms) => sum + ms, 0);
   }
 
   /** The caller must then refuse a request, in the way of its tier. */
@@ -62,17 +109,13 @@ export class ProcessWork {
 
   #takeRequest(name: string, costMs: number, begin: () => void): void {
     const queue = this.#queueOf(name);
-    const count = (by: number): void => {
-      queue.requests += by;
-      this.queuedRequests += by;
-    };
-    count(1);
+    queue.requests += 1;
     const deliver = (): void => {
-      count(-1);
+      queue.requests -= 1;
       begin();
     };
     if (this.#costs.isLifo === true) queue.stackRequest(costMs, deliver);
-    else queue.takeRequest(costMs, deliver);
+    else queue.takeRequest(costMs, deliver, this.#drawRequestMs !== undefined);
   }
 
   /**
@@ -117,7 +160,8 @@ interface WorkItem {
  * throughput would fall with the number of members much faster than on real nodes.
  */
 class ProcessQueue {
-  readonly #world: SimWorld;
+  readonly time: PausableTime;
+  readonly pauseListeners = new Set<() => void>();
   readonly #turnMs: number;
   /** The time at which all work that was begun is done. */
   #freeMs = 0;
@@ -138,13 +182,13 @@ class ProcessQueue {
   paidWrites = 0;
 
   constructor(world: SimWorld, turnMs: number) {
-    this.#world = world;
+    this.time = new PausableTime(world);
     this.#turnMs = turnMs;
   }
 
   /** Adds work that the process has already decided on, and returns the time until it is done. */
   spend(costMs: number): number {
-    const nowMs = this.#world.nowMs();
+    const nowMs = this.time.nowMs();
     this.#freeMs = Math.max(nowMs, this.#freeMs) + costMs;
     if (this.#slicesEndMs > nowMs) this.#slicesEndMs += costMs;
     this.busyMs += costMs;
@@ -157,14 +201,14 @@ class ProcessQueue {
    */
   spendInSlices(costMs: number): void {
     if (costMs === 0) return;
-    this.#slicesEndMs = Math.max(this.#world.nowMs(), this.#freeMs, this.#slicesEndMs) + costMs;
+    this.#slicesEndMs = Math.max(this.time.nowMs(), this.#freeMs, this.#slicesEndMs) + costMs;
     this.busyMs += costMs;
   }
 
   /** A request also waits for what is left of the slices. */
-  takeRequest(costMs: number, deliver: () => void): void {
-    // A short request must not make the messages wait for the long ones before it.
-    if (costMs >= LONG_REQUEST_MS || this.#longRequests > 0) return this.#takeInSlices(costMs, deliver);
+  takeRequest(costMs: number, deliver: () => void, isDrawn = false): void {
+    // A short request must not make the messages wait for the long ones before it. Drawn ones form one queue, however short.
+    if (isDrawn || costMs >= LONG_REQUEST_MS || this.#longRequests > 0) return this.#takeInSlices(costMs, deliver);
     this.#freeMs = Math.max(this.#freeMs, this.#slicesEndMs);
     this.take(costMs, deliver, true);
   }
@@ -196,7 +240,7 @@ class ProcessQueue {
     const isLong = Number(costMs >= LONG_REQUEST_MS);
     this.spendInSlices(costMs);
     this.#longRequests += isLong;
-    this.#world.after(this.#slicesEndMs - this.#world.nowMs(), () => {
+    this.time.after(this.#slicesEndMs - this.time.nowMs(), () => {
       this.#longRequests -= isLong;
       deliver();
     });
@@ -211,7 +255,7 @@ class ProcessQueue {
     if (this.#isInTurn || this.#waiting.length + this.#backlog.length === 0) return;
     this.#isInTurn = true;
     // Two steps, because the process sends at the end of the present event, and the next turn begins after that work.
-    this.#world.after(0, () => this.#world.after(this.spend(0), () => this.#turn()));
+    this.time.after(0, () => this.time.after(this.spend(0), () => this.#turn()));
   }
 
   #turn(): void {
@@ -226,7 +270,7 @@ class ProcessQueue {
       if (item.isRequest && roomMs <= 0) this.#backlog.push(item);
       else admit(item);
     this.#waiting = [];
-    this.#world.after(this.spend(items.reduce((sum, { costMs }) => sum + costMs, this.#turnMs)), () => {
+    this.time.after(this.spend(items.reduce((sum, { costMs }) => sum + costMs, this.#turnMs)), () => {
       for (const { deliver } of items) deliver();
       this.#isInTurn = false;
       this.#turnLater();

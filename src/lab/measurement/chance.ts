@@ -157,6 +157,7 @@ export const linkIndexOf = (from: number, to: number): number =>
 export function delayQuantile(delay: DelayDistribution, part: number): number {
   if ('uniform' in delay) return delay.uniform[0] + part * (delay.uniform[1] - delay.uniform[0]);
   if ('measured' in delay) return delay.measured[Math.floor(part * delay.measured.length)] ?? 0;
+  if ('exponential' in delay) return -delay.exponential * Math.log(1 - part);
   if ('normal' in delay) return Math.max(0, delay.normal[0] + delay.normal[1] * normalQuantile(part));
   const [median, p99] = delay.longTailed;
   return median * Math.exp((Math.log(p99 / median) / normalQuantile(0.99)) * normalQuantile(part));

@@ -65,7 +65,7 @@ export interface ExperimentWorld {
   /** The duration of a sync, and what a disk can write. */
   disk: { syncMs: number; bytesPerSecond?: number };
   /** What work costs a process; absent if work takes no time. */
-  work?: WorkCosts;
+  work?: WorkCosts & { requestTimes?: DelayDistribution };
   load: ClientLoadSpec;
   faults: FaultTimelineEntry[];
   /** The least time before the window, the same for all variants (phases.ts). */
@@ -104,12 +104,13 @@ export interface NetworkBandwidthSpec {
 
 /**
  * A distribution of times in ms: uniform (minimum and maximum), normal (mean and standard deviation), long-tailed
- * (median and 99th percentile), or measured values in ascending order.
+ * (median and 99th percentile), exponential (mean), or measured values in ascending order.
  */
 export type DelayDistribution =
   | { uniform: readonly [number, number] }
   | { normal: readonly [number, number] }
   | { longTailed: readonly [number, number] }
+  | { exponential: number }
   | { measured: readonly number[] };
 
 export interface ExperimentLinkSpec extends Omit<ExperimentNetworkSpec, 'links'> {

@@ -211,7 +211,7 @@ function conditionsOf(
   const lost = loss.number(others.loss, { min: 0, max: 0.9 });
   if (delay.isMap) {
     if (jitter.isGiven) jitter.refuse('cannot be beside such a delay, which says how it varies');
-    const distribution = distributionOf(delay, subject);
+    const distribution = readDistribution(delay, subject);
     return { delayMs: medianOf(distribution), jitterMs: 0, loss: lost, delay: distribution };
   }
   const keeps = others.delay !== undefined && !delay.isGiven && !jitter.isGiven ? { delay: others.delay } : {};
@@ -226,16 +226,19 @@ function conditionsOf(
 const medianOf = (delay: DelayDistribution): number => delayQuantile(delay, 0.5);
 
 /**
- * Reads a delay distribution: `{ uniform: [1ms, 5ms] }`, `{ normal: [5ms, 1ms] }`, `{ longTailed: [5ms, 80ms] }` or `{
- * file: delays.csv }`.
+ * Reads a delay distribution: `{ uniform: [1ms, 5ms] }`, `{ normal: [5ms, 1ms] }`, `{ longTailed: [5ms, 80ms] }`,
+ * `{ exponential: 5ms }` or `{ file: delays.csv }`.
  */
-function distributionOf(field: YamlField, subject: LabCapabilities): DelayDistribution {
-  const given = field.fields(['uniform', 'normal', 'longTailed', 'file']);
+export function readDistribution(field: YamlField, subject: LabCapabilities): DelayDistribution {
+  const given = field.fields(['uniform', 'normal', 'longTailed', 'exponential', 'file']);
   const named = Object.entries(given).filter(([, one]) => one.isGiven);
   const [[kind, values] = ['', field]] = named;
   if (named.length !== 1)
-    field.fail('needs one of uniform: [least, most], normal: [mean, deviation], longTailed: [median, p99], file: PATH');
+    field.fail(
+      'needs one of uniform: [least, most], normal: [mean, deviation], longTailed: [median, p99], exponential: mean, file: PATH',
+    );
   if (kind === 'file') return { measured: measuredIn(values, subject) };
+  if (kind === 'exponential') return { exponential: values.duration(1, { maxMs: DELAY_MS_MAX }) };
   const times = values.items().map((one) => one.duration(1, { maxMs: DELAY_MS_MAX }));
   const [first = 1, second = 2] = times;
   const isTail = kind === 'longTailed';

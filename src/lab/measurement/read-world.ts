@@ -1,7 +1,7 @@
 /** Reads the conditions of a measurement's runs: members, network, load, Pods, faults and times. */
 import type { YamlField } from '#src/lab/fields.ts';
-import { FITTED_WORK_COSTS, type WorkCosts } from '#src/sim/work-costs.ts';
-import { agentNames, memberOrSiteNames } from './chance.ts';
+import { FITTED_WORK_COSTS } from '#src/sim/work-costs.ts';
+import { agentNames, delayQuantile, memberOrSiteNames } from './chance.ts';
 import {
   type ExperimentSiteSpec,
   type ExperimentWorld,
@@ -11,7 +11,7 @@ import {
 import type { FieldEffects } from './field-effects.ts';
 import { readBandwidth } from './read-bandwidth.ts';
 import { isTimedFault, MEASUREMENT_MS_MAX, readMeasurementFaults } from './read-faults.ts';
-import { locatedFile, readNetwork, readPlaces } from './read-network.ts';
+import { locatedFile, readDistribution, readNetwork, readPlaces } from './read-network.ts';
 import type { LabCapabilities, StoryCheckFields } from './tiers.ts';
 import { readClientLoad } from './read-load.ts';
 
@@ -83,7 +83,7 @@ export function readExperimentWorld(
     );
   const agents = story?.checked?.nodes ?? top.agents.number(0, { min: 0, max: AGENTS_MAX, whole: true });
   const nodes = [...names, ...agentNames({ agents })];
-  const work = workOf(top.work);
+  const work = workOf(top.work, subject);
   const durationMs = top.duration.duration(DEFAULT_DURATION_MS, { minMs: 1, maxMs: MEASUREMENT_MS_MAX });
   if (story !== undefined && top.pods.hasFields)
     top.pods.refuse("is the built-in workload, which 'setup' and 'story' replace; leave it out");
@@ -198,7 +198,7 @@ function podsOf(field: YamlField, tier: ExperimentWorld['tier']): ExperimentWorl
 }
 
 /** Reads `none`, `fitted`, or costs such as `{ message: 50us }`; those that are left out are the fitted ones. */
-function workOf(field: YamlField): WorkCosts | undefined {
+function workOf(field: YamlField, subject: LabCapabilities): ExperimentWorld['work'] {
   if (!field.hasFields) return field.choice(['none', 'fitted'], 'none') === 'none' ? undefined : FITTED_WORK_COSTS;
   const { message, kilobyte, request, read, apply, turn, queue, order } = field.fields([
     'message',
@@ -210,11 +210,15 @@ function workOf(field: YamlField): WorkCosts | undefined {
     'queue',
     'order',
   ]);
+  const requestTimes = request.isMap ? readDistribution(request, subject) : undefined;
   const hasTurns = turn.isGiven || !(request.isGiven || message.isGiven);
   return {
     messageMs: message.duration(FITTED_WORK_COSTS.messageMs, { maxMs: 1000 }),
     kilobyteMs: kilobyte.duration(FITTED_WORK_COSTS.kilobyteMs, { maxMs: 1000 }),
-    requestMs: request.duration(FITTED_WORK_COSTS.requestMs, { maxMs: 1000 }),
+    requestMs: requestTimes
+      ? delayQuantile(requestTimes, 0.5)
+      : request.duration(FITTED_WORK_COSTS.requestMs, { maxMs: 1000 }),
+    ...(requestTimes && { requestTimes }),
     // The fitted ones are parts of the fitted request. Beside another, they keep the meaning that releases gave it.
     ...((read.isGiven || !request.isGiven) && { readMs: read.duration(FITTED_WORK_COSTS.readMs, { maxMs: 1000 }) }),
     ...((apply.isGiven || !request.isGiven) && { applyMs: apply.duration(FITTED_WORK_COSTS.applyMs, { maxMs: 1000 }) }),

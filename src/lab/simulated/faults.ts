@@ -19,6 +19,7 @@ export function createGroupFaultTarget(group: SimRaftGroup, links: ExperimentLin
       nodes: [...group.nodes.keys()],
       network: group.network,
       links,
+      work: group.network.work,
       processOf: (id) => group.nodes.get(id)?.process,
       running: () => [...group.running()].map(({ id }) => id),
       leader,

@@ -8,6 +8,7 @@ import type { SimNodeClock } from '#src/sim/clock.ts';
 import type { SimCluster } from '#src/sim/cluster.ts';
 import type { SimDisk } from '#src/sim/disk.ts';
 import type { FaultCondition, FaultTarget } from '#src/sim/fault-target.ts';
+import type { ProcessWork } from '#src/sim/process-work.ts';
 import { namedQuorumsOf } from '#src/sim/cores/quorums.ts';
 
 const SUCCESSOR_POLL_MS = 10;
@@ -17,6 +18,7 @@ interface SimulatedMachines {
   nodes: readonly string[];
   network: Record<'cut' | 'heal', (from: string, to: string) => void> & { isCut(from: string, to: string): boolean };
   links: ExperimentLinks;
+  work?: ProcessWork | undefined;
   processOf: (node: string) => { clock: SimNodeClock; disk: SimDisk } | undefined;
   running: () => string[];
   leader: () => Replica | undefined;
@@ -28,9 +30,14 @@ interface MachineFaults {
 }
 
 export function createMachineFaultTarget(parts: SimulatedMachines): FaultTarget {
-  const { sim, nodes, network, links, processOf, running, leader } = parts;
+  const { sim, nodes, network, links, work, processOf, running, leader } = parts;
   const machines = new Map(nodes.map((node): [string, MachineFaults] => [node, { conditions: new Map() }]));
-  sim.onSpawn = (node) => applyToProcess(machines.get(node)!, processOf(node));
+  const apply = (node: string): void => {
+    const machine = machines.get(node)!;
+    work?.setPaused(node, machine.conditions.has('pause') && processOf(node) !== undefined);
+    applyToProcess(machine, processOf(node));
+  };
+  sim.onSpawn = apply;
   return {
     nodes,
     nowMs: () => sim.world.nowMs(),
@@ -39,6 +46,7 @@ export function createMachineFaultTarget(parts: SimulatedMachines): FaultTarget 
     crash(node, kind) {
       sim.keptDown.add(node);
       sim.crash(node, kind);
+      work?.crash(node);
     },
     restart(node) {
       sim.keptDown.delete(node);
@@ -49,7 +57,7 @@ export function createMachineFaultTarget(parts: SimulatedMachines): FaultTarget 
         const machine = machines.get(node)!;
         if (amount > 0) machine.conditions.set(kind, { amount, onEffect });
         else machine.conditions.delete(kind);
-        return applyToProcess(machine, processOf(node));
+        return apply(node);
       }
       onEffect();
       if (kind !== 'mute') links.setFault(kind, { from: node, to }, amount);

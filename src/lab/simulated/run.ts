@@ -34,7 +34,8 @@ import type { CoreMaker } from '#src/sim/cores/core.ts';
 import type { ConsensusCoreTiming } from '#src/sim/cores/kontiki.ts';
 import type { SimHost } from '#src/sim/engine.ts';
 import { describePlayedFault, FaultInjector } from '#src/sim/fault-injector.ts';
-import { ProcessWork } from '#src/sim/process-work.ts';
+import type { ProcessWork } from '#src/sim/process-work.ts';
+import { createProcessWork } from './work.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
 import { BANDWIDTH_MODEL, ExperimentBandwidths } from './bandwidths.ts';
 import { QueueMeter } from './queue-meter.ts';
@@ -155,7 +156,7 @@ function foundGroup(run: ExperimentRun, parts: Omit<Parameters<typeof groupFor>[
   group.network.openFlow = world.network.bandwidth && bandwidths?.openLink;
   if (bandwidths) group.models.add(BANDWIDTH_MODEL);
   const links = new ExperimentLinks(world, seed);
-  const work = world.work && new ProcessWork(sim, world.work, [...group.nodes.keys()]);
+  const work = createProcessWork(sim, run, [...group.nodes.keys()]);
   group.network.work = work;
   if (work) group.models.add('the cost of work');
   // The network numbers members as it first meets them, and link conditions number them by name.

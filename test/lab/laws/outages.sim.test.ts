@@ -80,3 +80,34 @@ seeds: 1
 measures: [fewestReadyPods, mostPods, createdPods]`);
   t.like(run!.values, { fewestReadyPods: 8, mostPods: 13, createdPods: 7 });
 });
+
+const ONE_SERVER = 'leader: n1\nwork: { request: 10ms, message: 0us, kilobyte: 0us }\nseeds: 1\nduration: 20s\n';
+
+for (const tier of ['consensus', 'nodes'])
+  test.serial(`a paused member does no work, and a killed one loses its backlog (${tier})`, async (t) => {
+    // A surge leaves 2 s of work at 3 s. Half of the capacity is spare, so a second of work takes two to drain.
+    const runs = await playTrial(`${ONE_SERVER}tier: ${tier}
+load: { writesPerSecond: 50, via: n2, timeout: 20s, changes: [{ at: 2s, for: 1s, writesPerSecond: 300 }] }
+variants:
+  - { name: pause, faults: [{ at: 3s, pause: n2, for: 4s }] }
+  - { name: kill, faults: [{ at: 3s, kill: n2, for: 100ms }] }
+measures: [recoveryMs]`);
+    const [paused, killed] = runs.map(({ values, samples }) => values['recoveryMs'] ?? samples['recoveryMs']![0]!);
+    assertNear(t, [paused!], [8000], 0.25);
+    // Through the API, the clients take their 2 s of lost requests to the next member. To drain them in place takes 4 s.
+    t.true(killed! < (tier === 'nodes' ? 3000 : 1500), `${killed} ms`);
+  });
+
+test.serial('requests with exponential costs wait as in an M/M/1 queue', async (t) => {
+  const mean = await askTrial(
+    t,
+    `members: 1
+work: { request: { exponential: 10ms }, message: 0us, kilobyte: 0us }
+load: { reads: local }
+vary: { load.readsPerSecond: [50, 70] }
+duration: 300s
+seeds: 1
+measures: [readMs]`,
+  );
+  assertNear(t, mean('readMs'), [20, 33.3], 0.1);
+});

@@ -86,6 +86,7 @@ function simulatorOnlyFieldOf(
     agents: agents !== undefined,
     bandwidth: (network.bandwidth ?? disk.bytesPerSecond) !== undefined,
     'work.queue': work?.queueMax !== undefined,
+    'a distribution in work.request': work?.requestTimes !== undefined,
     'work.order': work?.isLifo === true,
     actorsOn: actorsOn !== 'leader',
     cacheLagMs: cacheLagMs !== 0,

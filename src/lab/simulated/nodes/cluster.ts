@@ -19,7 +19,8 @@ import type { SimNodeClock } from '#src/sim/clock.ts';
 import { createSimCluster, type SimCluster } from '#src/sim/cluster.ts';
 import type { CoreMaker } from '#src/sim/cores/core.ts';
 import { isSimNodeReady, simApiPort } from '#src/sim/node.ts';
-import { ProcessWork } from '#src/sim/process-work.ts';
+import type { ProcessWork } from '#src/sim/process-work.ts';
+import { createProcessWork } from '../work.ts';
 import {
   createDeterministicRunner,
   type DeterministicRunner,
@@ -130,7 +131,7 @@ export class ExperimentCluster {
     const names = new Set(nodes.map(({ name }) => name));
     const { fabric } = this.sim.network;
     this.links = new ExperimentLinks(world, seed);
-    this.work = world.work && new ProcessWork(this.sim.world, world.work, [...names]);
+    this.work = createProcessWork(this.sim.world, { world, seed }, [...names]);
     if (this.work) this.sim.models.add('the cost of work');
     fabric.work = this.work;
     this.bandwidths = ExperimentBandwidths.of(this.sim.world, world);
@@ -261,7 +262,7 @@ export class ExperimentCluster {
         // Writes are charged where they are proposed, together with those of controllers (replicas.ts).
         if (work !== undefined && method === 'GET') {
           if (work.isFull(nodeAt(turn).name)) return { status: 429, body: undefined };
-          await new Promise<void>((resolve) => work.read(nodeAt(turn).name, resolve));
+          await work.readUnlessPaused(nodeAt(turn).name);
         }
         return await clients[turn % nodes.length]!.send(method, path, body, type, options);
       },
