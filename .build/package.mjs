@@ -36,8 +36,8 @@ const FOR_BROWSERS = /^src\/(page|lab\/playground\/worker)/;
 const MANIFEST = /^cluster-config\/manifests\/.*\.yaml$/;
 /** Matches the experiment files, whose commands also contain module paths. */
 const EXPERIMENT = /^cluster-config\/experiments\/operators\/.*\.yaml$/;
-/** Matches the example protocols, which people read and copy. They are shipped with their types as well. */
-const CORE = /^cluster-config\/experiments\/cores\/.*\.ts$/;
+/** Matches the modules of the examples, which people read and copy. They are shipped with their types as well. */
+const EXAMPLE_MODULE = /^cluster-config\/experiments\/.*\.ts$/;
 /** The files and folders from which dist/ is built. */
 const SOURCES = ['src', 'actors', 'cluster-config', '.build', 'package.json', 'package-lock.json'];
 /** The texts for `kubectl explain`, which ensure-modules generates if it can. */
@@ -65,7 +65,7 @@ for (const folder of ['src', 'actors', 'cluster-config']) {
       writeFileSync(target, readFileSync(source, 'utf8').replaceAll(/(?<=\[node, \w+)\.ts/g, '.js'));
     else if (!source.endsWith('.ts')) cpSync(source, target);
     else writeModule(source, readFileSync(source, 'utf8'));
-    if (CORE.test(source)) cpSync(source, target);
+    if (EXAMPLE_MODULE.test(source)) cpSync(source, target);
   }
 }
 const exportsOf = (modules) => modules.map((module) => `export * from '#${module}';\n`).join('');
