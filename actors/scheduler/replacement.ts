@@ -1,4 +1,4 @@
-/** Tries where the successor of a Pod would be scheduled. */
+/** Finds out whether the scheduler could place the replacement of a Pod, without creating it. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { formatFitError } from './fit-error.ts';
 import { findBestNode } from './place.ts';

@@ -1,4 +1,4 @@
-/** Kubernetes quantities: `100m`, `1.5Gi`, `1e3`. Exact, on bigint, in billionths. */
+/** Parses and formats Kubernetes quantities (`100m`, `1.5Gi`, `1e3`). A quantity is held exactly, as a bigint of billionths. */
 import { KontikiError } from '#src/base/errors.ts';
 
 export type QuantityFormat = 'DecimalSI' | 'BinarySI' | 'DecimalExponent';

@@ -1,4 +1,4 @@
-/** Reads a fault for a running cluster. The command, `startCluster`, experiments and the route all take this form. Pure. */
+/** Validates a request to inject a fault into a running cluster. The command, `startCluster` and experiments share it. Pure. */
 import { sumDurationMs } from './durations.ts';
 import { FAULT_TABLE, type FaultKindWith, faultKindsWith, type FaultOption, type FaultUse } from './fault-table.ts';
 import {

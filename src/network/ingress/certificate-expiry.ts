@@ -1,4 +1,4 @@
-/** When a served certificate needs attention, and the metrics that say so. Pure. */
+/** Decides when an Ingress certificate is near enough to its expiry for a warning, and writes the metrics of expiry. Pure. */
 import { isKontikiError } from '#src/base/errors.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { IngressCertificate } from './route.ts';

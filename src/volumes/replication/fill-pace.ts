@@ -1,5 +1,6 @@
 /**
- * Lets the filling of a copy yield to the Pods, whose disks and links it shares. A flush during the fill is compared with
+ * Pauses the copying of data to a volume's new replica (a fill) while that slows the flushes of Pods.
+ * A flush during the fill is compared with
  * those beside which nothing was copied, so a disk that is slow anyway holds no fill back.
  */
 

@@ -1,4 +1,4 @@
-/** `kontiki status`: shows what the nodes report about the cluster. The exit code is 0 only when they agree on a leader. */
+/** `kontiki status`: shows what the nodes report about the cluster. For an administrator, the exit code is 0 only when they agree on a leader. */
 import { hasHttpStatus } from '#src/base/http-errors.ts';
 import { findCurrentMember, lastRemovedMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { describePoorLinks } from '#src/cluster/poor-links.ts';

@@ -1,4 +1,4 @@
-/** The client of a request, over HTTP/1 or HTTP/2, and the request in flight. Each side signals backpressure to the other. */
+/** The interfaces between the Ingress proxy and an HTTP/1 or HTTP/2 client: the request, the response, and backpressure. */
 import type {
   HttpBodyLength,
   HttpHeaderField,
