@@ -52,10 +52,7 @@ export function readNetwork(
   ]);
   const common = conditionsOf(fields, DEFAULT_NETWORK, subject);
   if (tier === 'federation') refuseBetweenSites({ links, bandwidth, delay: fields.delay }, common);
-  for (const [end, place] of isPlayed ? groupPlaces : []) {
-    if (places.size === 0) place.refuse("names one of the 'places', and there are none");
-    else places.get(place.choice([...places.keys()], ''))?.push(end);
-  }
+  if (isPlayed) addClientGroups(places, groupPlaces);
   if (isPlayed && betweenPlaces.isGiven && places.size === 0)
     betweenPlaces.refuse("is the delay between two 'places', and there are none");
   const all = new Map<string, ExperimentLinkSpec>();
@@ -123,6 +120,13 @@ export function readNetwork(
     ...(all.size > 0 ? { links: [...all.values()] } : {}),
     ...(Object.keys(cards).length + lines.size > 0 && { bandwidth: { cards, lines: [...lines.values()] } }),
   };
+}
+
+function addClientGroups(places: Map<string, string[]>, groupPlaces: ReadonlyMap<string, YamlField>): void {
+  for (const [end, place] of groupPlaces) {
+    if (places.size === 0) place.refuse("names one of the 'places', and there are none");
+    else places.get(place.choice([...places.keys()], ''))?.push(end);
+  }
 }
 
 function refuseBetweenSites(

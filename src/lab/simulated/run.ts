@@ -34,7 +34,6 @@ import type { CoreMaker } from '#src/sim/cores/core.ts';
 import type { ConsensusCoreTiming } from '#src/sim/cores/kontiki.ts';
 import type { SimHost } from '#src/sim/engine.ts';
 import { describePlayedFault, FaultInjector } from '#src/sim/fault-injector.ts';
-import type { ProcessWork } from '#src/sim/process-work.ts';
 import { createProcessWork } from './work.ts';
 import { createEventTraceHash } from '#src/sim/state-checks.ts';
 import { BANDWIDTH_MODEL, ExperimentBandwidths } from './bandwidths.ts';
