@@ -66,7 +66,7 @@ export function pagesWithDifferences(): Map<string, string> {
   sections.push(
     '## Messages, Events and conditions',
     `${wordings} more concern only what is reported. They have the section \`${WORDING}\` in \`test/kubernetes/*/accepted.json\`.\n` +
-      'The entries with `"listed": false` there are not counted: they concern timing, the form of an answer, or changes of Kubernetes since 1.34.',
+      'The entries with `"listed": false` there are not counted: they concern timing, the form of an answer, the container engine, or changes of Kubernetes since 1.34.',
   );
   return new Map([
     [join(ROOT, 'docs/reference/differences.md'), `${[HEADING, INTRODUCTION, ...sections].join('\n\n')}\n`],

@@ -1,9 +1,10 @@
 /**
- * Keeps one server from pruning a place while another writes to it. A backup outlasts the leader that asked for it, so the
+ * Keeps one server from pruning a backup destination (a place) while another writes to it.
+ * A backup outlasts the leader that asked for it, so the
  * next leader's may run beside it, and no manifest names its files yet.
  *
- * Each server first states what it is about to do, and then asks the others, so of two at least one sees the other. A
- * server without an answer may be cut off and still reach the place. Its work shows there, and pruning looks for it
+ * Each server first states what it is about to do, and then asks the others, so at least one notices a conflict. A
+ * server without an answer may be cut off and still reach the place. Pruning therefore also looks there for signs of such a writer
  * (../prune/other-writers.ts).
  */
 import { pause } from '#src/base/loop.ts';

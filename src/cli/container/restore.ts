@@ -1,4 +1,4 @@
-/** Starts a restored cluster as a local one whose nodes run in a container, for `restore --cluster --nodes-in container`. */
+/** Implements `restore --cluster --nodes-in container`: starts the restored cluster's nodes in a container on this machine. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, posix } from 'node:path';

@@ -1,4 +1,7 @@
-/** The node's part in fencing Pods, for every runtime: it indexes their containers, and starts nothing without a lease. */
+/**
+ * Wraps a container runtime so that it starts nothing for a Pod whose lease on a replicated volume has expired. It also
+ * records each container's Pod, so that such Pods can be stopped. Pods without a lease are not affected.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessageOf, KontikiError } from '#src/base/errors.ts';

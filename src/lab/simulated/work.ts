@@ -1,4 +1,4 @@
-/** Builds the model of processor time for a measurement that has the field `work`. */
+/** Makes requests and messages cost simulated processor time, if the experiment's file sets `work`. */
 import { delayQuantile } from '#src/lab/measurement/chance.ts';
 import type { ExperimentRun } from '#src/lab/measurement/experiment.ts';
 import type { SimWorld } from '#src/sim/clock.ts';

@@ -1,5 +1,6 @@
 /**
- * Decides from the copies' block checksums which blocks of a region move where. Pure.
+ * Plans which blocks to copy between the replicas (copies) of a volume, from their checksums. A block is verified if it
+ * matches a trusted checksum. A witness is a copy that awaits a resync, but lacks no flushed write. Pure.
  *
  * The right content of a block is, in this order:
  * 1. that of an in-sync copy on which it is verified;

@@ -1,7 +1,7 @@
 /**
  * The guard of `kontiki recover`: a recovery beside a cluster that still runs would create a second one. A machine that
  * accepts no connection counts as lost, since that is what the command is for. One that accepts it and gives no answer
- * does not.
+ * may still be running, and stops the recovery.
  */
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';

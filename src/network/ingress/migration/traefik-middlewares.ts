@@ -1,6 +1,6 @@
 /**
- * Translates Traefik's Middlewares and TLSOptions into annotations with their values. A type or a field that is in no table here is
- * never guessed at: it has no translation. Pure.
+ * Translates Traefik's Middlewares and TLSOptions into Ingress annotations. An unknown type or field is left
+ * untranslated, and never guessed at. Pure.
  * Read next: old-routes.ts (the result), traefik.ts (what the proxy concludes from the same objects).
  */
 import type { Secret } from '#src/api/objects/namespace.ts';

@@ -1,5 +1,5 @@
 /**
- * Decides who reached each entry point of a Traefik. Pure.
+ * For a migration from Traefik: decides for each of its entry points whether it was public, private, or cannot be told. Pure.
  *
  * The new cluster serves all public sites at all addresses of its nodes. The old one may have kept sites apart by a second Service, or
  * by a second port that only the router forwards, and no object says which of the two faces the internet. Nor do names or port numbers:
