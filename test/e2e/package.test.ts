@@ -15,7 +15,8 @@ import { MODULES_MOVED_TO_TESTS, RENAMED_MODULES } from '../../.build/former-mod
 
 const LIBRARY = '/lib/x86_64-linux-gnu/libatomic.so.1';
 /** Most of these modules load the table of kinds, which needs the Node.js that the package brings. */
-const NEEDS_OWN_NODE = /^src\/(backups|lab|sim|cli\/(commands|lab|local|sim)|node\/health)\//;
+const NEEDS_OWN_NODE =
+  /^src\/(backups|lab|search|sim|cli\/(commands|lab|local|sim)|node\/health|server\/registry|volumes\/process)\//;
 /** These are the programs of a child process or a thread, and run when they are imported. */
 const PROGRAMS = ['src/cli/lab/restart.ts', 'src/cli/lab/worker.ts', 'src/cli/sim/watchdog-thread.ts'];
 
