@@ -148,9 +148,10 @@ test('real nodes refuse what only the simulator has, and name it', (t) => {
     },
   );
   t.deepEqual(refused, [
-    ...['agents', 'agentsVia', 'nodes', 'core', 'policy', 'lifecycle', 'without', 'mutations'],
+    ...['agents', 'agentsVia', 'network.bandwidth', 'disk.bandwidth', 'work.order', 'work.queue'],
+    ...['nodes', 'core', 'policy', 'lifecycle', 'without', 'mutations'],
     ...['clock-jump', 'transfer', 'remove', 'last-heartbeat'],
-    ...['reads', 'actorsOn', 'actorLeaseMs', 'cacheLagMs'],
+    ...['network.links.bandwidth', 'reads', 'actorsOn', 'actorLeaseMs', 'cacheLagMs', 'controllerQps'],
   ]);
 });
 

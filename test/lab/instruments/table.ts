@@ -220,6 +220,7 @@ export const ROWS: Row[] = [
     ...part('network.delay', { [name]: ['2ms', '3ms'] }, GROUPS),
     name: `network.delay.${name}`,
   })),
+  { ...part('network.delay', { exponential: '2ms' }, GROUPS), name: 'network.delay.exponential' },
 
   setting('tickMs', 37, REPLICAS, FAILOVER),
   setting('heartbeatMs', 20, REPLICAS),

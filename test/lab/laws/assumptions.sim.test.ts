@@ -133,7 +133,7 @@ const LIMITED: [what: string, file: string, value: string, control: string, warn
     'duration: 12s\nload: { readers: 1, think: 1s }\nfaults: [{ at: 100ms, split: [n1, n2, n3], for: $ }]',
     '12s',
     '1s',
-    /reads without an answer/,
+    /reads that were refused or had no answer/,
   ],
   [
     'loss on the link of clients',
