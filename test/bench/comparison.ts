@@ -24,7 +24,7 @@ export interface KontikiContender {
 export type Contender = KontikiContender | { role: 'peer' | 'floor'; name: string };
 
 export const KONTIKI: KontikiContender = { role: 'kontiki', name: 'Kontiki', checkout: OWN_CHECKOUT };
-export const CONTROL: KontikiContender = { role: 'control', name: 'itself', checkout: OWN_CHECKOUT };
+export const CONTROL: KontikiContender = { role: 'control', name: 'a second Kontiki', checkout: OWN_CHECKOUT };
 
 const formatElapsed = (ms: number): string => new Date(ms).toISOString().slice(11, 19);
 export const printProgress = (line: string): void => console.error(`${formatElapsed(performance.now())} ${line}`);
