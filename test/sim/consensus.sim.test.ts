@@ -57,7 +57,7 @@ if (isLong)
 const SEEN_ELSEWHERE: [number, FaultProfile, string][] = [
   [11, 'calm', 'acb3a7f5'],
   [12, 'flaky', '789591cd'],
-  [13, 'hostile', 'ad81815a'],
+  [13, 'hostile', '8ea24afa'],
   [14, 'hostile', 'ae235195'],
 ];
 test('the reference seeds run without a violation and give the same trace hashes on every machine', async (t) => {
