@@ -192,7 +192,6 @@ const MAY_IMPORT = {
     ...['base', 'api', 'consensus', 'client', 'cluster', 'actors', 'kubelet', 'server', 'volumes', 'health', 'node'],
     ...['drivers', 'host', 'local', 'sim', 'search', 'lab', 'pkg:*', 'node:*'],
     'network/ingress/classes.ts',
-    'index.cjs',
   ],
   // Whole simulated nodes behind the live view, in a browser or for a replay.
   'lab/playground': ['base', 'api', 'sim', 'lab', 'dashboard/live', 'node/version.ts'],

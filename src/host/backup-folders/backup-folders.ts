@@ -79,7 +79,7 @@ type Call = <M extends keyof FolderMethods>(
 ) => Promise<Awaited<ReturnType<FolderMethods[M]>>>;
 
 /**
- * All calls have the faults of a Disk, and BACKUP_PLACE_SILENT. That is not DISK_IO, which would let readers mark an
+ * All calls throw the errors of a Disk, and BACKUP_PLACE_SILENT. That is not DISK_IO, which would let readers mark an
  * intact file as damaged.
  */
 export class BackupFolders {

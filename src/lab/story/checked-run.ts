@@ -44,7 +44,7 @@ export class CheckedStoryRun {
   async start(): Promise<NodeWorkload> {
     const { story } = this;
     const { sim } = this.#cluster;
-    const nodes = simulatedStoryNodesOf(this.#cluster, this.#setup.story, { untilMs: 0 });
+    const nodes = simulatedStoryNodesOf(this.#cluster, this.#setup.story, new Set());
     const prepare: typeof nodes.prepare = async (...given) => {
       const machines = await nodes.prepare(...given);
       const loseNode = (name: string): void => {

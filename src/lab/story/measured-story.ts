@@ -388,8 +388,11 @@ export class MeasuredStory {
     const look = (): void => void (isTrue() && resolve(true));
     listeners.add(look);
     let isMet = isTrue();
-    for (const endMs = time.nowMs() + limitMs; !isMet && !this.#isStopped && time.nowMs() < endMs;)
-      isMet = (await Promise.race([promise, time.sleep(Math.min(POLL_MS, Math.ceil(endMs - time.nowMs())))])) === true;
+    for (const endMs = time.nowMs() + limitMs; !isMet && !this.#isStopped && time.nowMs() < endMs;) {
+      const woke = await Promise.race([promise, time.sleep(Math.min(POLL_MS, Math.ceil(endMs - time.nowMs())))]);
+      // Rest comes without any change.
+      isMet = woke === true || isTrue();
+    }
     listeners.delete(look);
     return isMet;
   }

@@ -61,8 +61,8 @@ export interface StoryMachines {
   crashContainer(pod: Pod): void;
   /** Only simulated containers can be given a load. */
   setLoad?(step: StepOf<'load'>): void;
-  /** The time at which the last container that sleeps will end. */
-  sleepsUntilMs?(): number;
+  /** A cluster with a container that will end after its sleep is not at rest. */
+  hasSleepingContainer?(): boolean;
 }
 
 export interface StoryRunSetup {
@@ -282,13 +282,18 @@ export class NodesRun {
   async rest(): Promise<void> {
     const { story, checks } = this.#setup;
     const { cluster } = this.#recorder;
-    const beganMs = cluster.time.nowMs();
+    let beganMs = cluster.time.nowMs();
     const hasLoad = story.steps.some((step) => step.do === 'load');
-    const sleepsUntilMs = (): number => this.machines.sleepsUntilMs?.() ?? 0;
-    while (cluster.time.nowMs() < Math.max(beganMs, sleepsUntilMs()) + BUSY_MS_MAX + 2 * this.#patienceMs()) {
-      const asleepMs = sleepsUntilMs() - cluster.time.nowMs();
-      if (asleepMs > 0) await cluster.time.sleep(Math.ceil(asleepMs) + QUIET_MS);
-      if (!(await cluster.quiet(QUIET_MS, QUIET_MS)) || sleepsUntilMs() > cluster.time.nowMs()) continue;
+    const isAsleep = (): boolean => this.machines.hasSleepingContainer?.() === true;
+    while (cluster.time.nowMs() < beganMs + BUSY_MS_MAX + 2 * this.#patienceMs()) {
+      if (isAsleep()) {
+        // Only measurements have such containers, and the end of their run bounds this wait.
+        await cluster.time.sleep(QUIET_MS);
+        beganMs = cluster.time.nowMs();
+        if (!isAsleep()) await cluster.time.sleep(QUIET_MS);
+        continue;
+      }
+      if (!(await cluster.quiet(QUIET_MS, QUIET_MS)) || isAsleep()) continue;
       const { changedAtMs } = cluster;
       if (this.#hasUnnoticedLoss() && cluster.time.nowMs() < changedAtMs + this.#patienceMs()) continue;
       if (hasLoad && cluster.time.nowMs() < changedAtMs + AUTOSCALER_QUIET_MS) continue;

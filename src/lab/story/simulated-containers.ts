@@ -14,10 +14,8 @@ import { sleepTimeMsOf } from './sleep-time.ts';
 
 const TURN_MS = 500;
 
-/** The time until which containers sleep, as far as they have started. A cluster is not at rest before it. */
-export interface SleepingContainers {
-  untilMs: number;
-}
+/** The containers that will end when their sleep is over. One that was stopped earlier stays until then. */
+export type SleepingContainers = Set<{ state: { state: string } }>;
 
 /**
  * Lets init containers and those of Jobs succeed after a moment. With `sleeping`, which a measurement gives, one whose
@@ -49,8 +47,11 @@ export function runStoryContainers(
         if (sleepMs === undefined && seen.has(container)) exitSimContainer(engine, state.id, 0);
         if (sleepMs !== undefined && !seen.has(container)) {
           const leftMs = Math.max(0, sleepMs - (simHostWallMs(engine) - state.startedAtMs!));
-          sleeping!.untilMs = Math.max(sleeping!.untilMs, sim.world.epochMs + sim.world.nowMs() + leftMs);
-          sim.world.after(leftMs, () => container.state.state === 'running' && exitSimContainer(engine, state.id, 0));
+          sleeping!.add(container);
+          sim.world.after(leftMs, () => {
+            sleeping!.delete(container);
+            if (container.state.state === 'running') exitSimContainer(engine, state.id, 0);
+          });
         }
         seen.add(container);
       }

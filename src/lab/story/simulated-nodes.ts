@@ -95,7 +95,7 @@ export function simulatedStoryNodesOf(
           runStoryContainers(sim, cluster, story.neverReady, sleeping),
           provisionVolumes(cluster, failed, manifestsOfStory(story)),
         ],
-        sleepsUntilMs: () => sleeping?.untilMs ?? 0,
+        hasSleepingContainer: () => sleeping?.values().some(({ state }) => state.state === 'running') === true,
         setLoad: (step) => void loads.push(step),
         loseNode: (name) => sim.crash(machineOf(name).name, 'power'),
         crashContainer: (pod) => crashSimContainer(machineOf(pod.spec?.nodeName), pod),

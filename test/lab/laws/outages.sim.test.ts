@@ -111,3 +111,11 @@ measures: [readMs]`,
   );
   assertNear(t, mean('readMs'), [20, 33.3], 0.1);
 });
+
+test.serial('a story does not wait for the sleep of a Job that its deadline has ended', async (t) => {
+  const late = job("[sleep, '3600']").replace('completions: 6', 'activeDeadlineSeconds: 20');
+  const [run] = await playTrial(`nodes: 2\nstory:\n  - apply:\n      ${late}\nseeds: 1\nmeasures: [stepMs]`);
+  t.is(run!.ending, 'measured', run!.why.join());
+  t.is(run!.values['unfinishedSteps'], 0);
+  t.true(run!.virtualMs < 120_000, `${run!.virtualMs} ms`);
+});

@@ -44,7 +44,7 @@ export async function startStoryWorkload(
     if (manifests.some(({ kind }) => kind === 'HorizontalPodAutoscaler'))
       loadStoryContainers(sim, story.cluster, story.loads);
     sim.models
-      .add(runStoryContainers(sim, story.cluster, [], { untilMs: 0 }))
+      .add(runStoryContainers(sim, story.cluster, [], new Set()))
       .add(provisionVolumes(story.cluster, story.fail, manifests));
   }
   const withoutPods = sim.agents.length > 0 ? sim.nodes.map(({ name }) => name) : [];
