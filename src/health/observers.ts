@@ -124,6 +124,8 @@ const VISIT_SOON = { namespace: isString, names: boundedListCheck(isString, ROUT
 const TEXTS = boundedMapCheck(boundedStringCheck(16_384), 256);
 const ALERT = { labels: TEXTS, annotations: TEXTS, state: boundedStringCheck(16), activeAt: boundedStringCheck(64) };
 
+type AlertsResponse = { data?: { alerts?: unknown }; warnings?: unknown };
+
 /** Returns the firing alerts that the user could also get from the Prometheus API. */
 async function alertsFor(identity: Identity, { alerting }: ObserverOptions): Promise<FiringAlert[]> {
   if (alerting === undefined) return [];
@@ -131,10 +133,13 @@ async function alertsFor(identity: Identity, { alerting }: ObserverOptions): Pro
   const answer = await telemetry.ask('metrics.api', { path: 'alerts', params: [] }, { timeoutMs: ANSWER_MS_MAX });
   const body = isRecord(answer) ? answer['body'] : undefined;
   const isSmall = body instanceof Uint8Array && body.length <= ALERTS_BYTES_MAX;
-  const parsed = isSmall ? (parseCompanionJson(body) as { data?: { alerts?: unknown } }) : undefined;
+  const parsed = isSmall ? (parseCompanionJson(body) as AlertsResponse) : undefined;
   const all = parsed?.data?.alerts;
   if (!Array.isArray(all) || all.some((one) => findInvalidField(one, ALERT) !== undefined))
     throw new KontikiError('TELEMETRY_BAD_ANSWER', 'the list of alerts is not valid, or is too long', 'never');
+  // A warning here says that a node did not answer. If that node has the rules, the list is empty whatever fires.
+  if (all.length === 0 && parsed?.warnings !== undefined)
+    throw new KontikiError('TELEMETRY_LOST', "the leader's node did not send its alerts", 'later');
   const firing = (all as AlertView[]).filter(({ state }) => state === 'firing').map(toFiringAlert);
   const may = (require: () => void): Promise<boolean> =>
     withWebhookAuthorization(registry, require).then(

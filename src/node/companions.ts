@@ -135,6 +135,10 @@ export function createServerTelemetry(
       };
     },
     nodes: () => [...new Set([...serverNodeNames(context), ...records.localAgents().map(({ name }) => name)])],
+    leader() {
+      const { leader } = replica.members.status();
+      return leader && nodeNameOfMember(leader);
+    },
   });
 }
 

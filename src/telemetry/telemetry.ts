@@ -70,6 +70,8 @@ export interface TelemetryOptions {
   nodeName: string;
   /** Returns all nodes of the cluster that store telemetry, which may or may not include this one. */
   nodes: () => string[];
+  /** Returns the leader's node, if this node knows it. */
+  leader?: () => string | undefined;
   version: string;
   settings: TelemetrySettings;
   /** The handlers for requests about the Pods whose output the process reads. If absent, such requests fail. */
@@ -142,6 +144,12 @@ export function createTelemetry(options: TelemetryOptions): Telemetry {
 
   const others = (): string[] => options.nodes().filter((name) => name !== nodeName);
 
+  /** Only the leader's node has rules and alerts, so a request for them must not wait for a silent follower. */
+  function nodesThatKnow(question: string): string[] {
+    const leader = question === 'metrics.groups' ? options.leader?.() : undefined;
+    return leader === undefined ? others() : [leader].filter((name) => name !== nodeName);
+  }
+
   /** The handlers for requests from the telemetry process to its node. */
   const questions: TelemetryRpcHandlers = {
     /** Sends the same request to the telemetry processes of all other nodes. */
@@ -154,7 +162,7 @@ export function createTelemetry(options: TelemetryOptions): Telemetry {
           'never',
         );
       const { question, body, timeoutMs } = asked as Parameters<typeof requestPeerTelemetry>[2];
-      return askThese(others(), { question, body, timeoutMs: Math.ceil(timeoutMs) });
+      return askThese(nodesThatKnow(question), { question, body, timeoutMs: Math.ceil(timeoutMs) });
     },
     figures: (known) => options.figures?.(known),
     ...pods?.questions,

@@ -57,10 +57,12 @@ async function playTelemetry(t: ExecutionContext) {
     files,
     peers: {
       onStream: () => undefined,
-      openStream: (_node: string, _method: string, { question }: { question: string }) => passOn(question),
+      openStream: (node: string, _method: string, { question }: { question: string }) =>
+        passOn(`${question} to ${node}`),
     } as unknown as Peers,
     nodeName: 'n1',
-    nodes: () => ['n1', 'n2'],
+    nodes: () => ['n1', 'n2', 'n3'],
+    leader: () => 'n3',
     version: 'v0.0.0',
     settings: { maxSizeMb: 16, maxAgeHours: 1 },
     pods: createPodTelemetryHandlers({
@@ -122,5 +124,11 @@ test('telemetry may read the metrics of other nodes, but not their logs or objec
   for (const question of ['metrics.use', 'logs.search', 'logs.keep', 'objects.keep', 'traces.search'])
     await t.throwsAsync(askOthers(question), { code: 'TELEMETRY_REFUSED' });
   await askOthers('metrics.select');
-  t.deepEqual(passedOn, ['metrics.select']);
+  t.deepEqual(passedOn, ['metrics.select to n2', 'metrics.select to n3']);
+});
+
+test('only the leader is asked for rules and alerts, so a dead follower does not delay them', async (t) => {
+  const { ask, passedOn } = await playTelemetry(t);
+  await ask('others', { question: 'metrics.groups', body: null, timeoutMs: 1000 });
+  t.deepEqual(passedOn, ['metrics.groups to n3']);
 });
