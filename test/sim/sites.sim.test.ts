@@ -30,6 +30,13 @@ test.serial(
 );
 
 if (isLong) {
+  test.serial('a scale that meets a 404 while the home is cut off is not reported as lost', async (t) => {
+    const { violations, story } = await runAsyncSimulation((settle) =>
+      runMultiSiteSimulation({ seed: 8_158_282, profile: 'hostile', federationKinds, settle }),
+    );
+    t.deepEqual(violations, [], story.join('\n'));
+  });
+
   test.serial('federation simulations with further flaky and hostile seeds have no violation', async (t) => {
     for (let seed = 1; seed <= seedsOf(0.1); seed += 1) {
       const profile = seed % 2 === 0 ? 'flaky' : 'hostile';
