@@ -16,6 +16,7 @@ import {
   OPEN_FLAG,
   FUSE_OP,
   fileContentVersion,
+  linkCountOf,
   type FuseRequest,
 } from './protocol.ts';
 
@@ -113,7 +114,8 @@ export class LocalFuseResponder {
     if ((body.readUInt32LE(0) & (OPEN_FLAG.ACCMODE | OPEN_FLAG.TRUNC)) !== 0) return undefined;
     this.#prefetch(node);
     const attributes = this.memory.attributes(node);
-    if (attributes === undefined) return undefined;
+    // A deleted file lasts only while the file server knows of an open, and no recall would announce this one.
+    if (attributes === undefined || linkCountOf(attributes) === 0) return undefined;
     const version = fileContentVersion(attributes);
     const isSame = this.#versions.get(node) === version;
     if (!isSame && this.memory.content(node) === undefined) return undefined;

@@ -142,6 +142,7 @@ export function encodeFuseResponse(unique: bigint, errno: number, body?: Uint8Ar
  */
 export const fileContentVersion = (attributes: Buffer): string =>
   attributes.toString('latin1', 8, 16) + attributes.toString('latin1', 32, 60);
+export const linkCountOf = (attributes: Buffer): number => attributes.readUInt32LE(64);
 /**
  * The size of the OPEN body as the kernel writes it. The version of the content that the kernel has cached may follow.
  */
