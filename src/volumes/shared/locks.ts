@@ -144,10 +144,14 @@ export class FileLockTable {
   }
 
   /**
-   * Replaces the locks of a machine, without letting waiters in between. Returns the files on which one of the locks
-   * conflicts. The machine gets no lock on those files.
+   * Replaces the locks of a machine, given in the order in which it got them, without letting waiters in between. Returns
+   * the files on which one of the locks conflicts. The machine gets no lock on those files.
    */
-  reclaim(client: string, locks: readonly SharedFileLock[]): Set<bigint> {
+  reclaim(client: string, granted: readonly SharedFileLock[]): Set<bigint> {
+    // A later shared lock may have replaced an exclusive one, and let others in. Only what is left can conflict.
+    const own = new FileLockTable(() => undefined);
+    for (const lock of granted) own.#replace(lock, lock);
+    const locks = own.all;
     const files = new Set<bigint>();
     for (const [file, held] of this.#held) {
       const left = held.filter((lock) => lock.client !== client);

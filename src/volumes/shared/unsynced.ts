@@ -62,6 +62,11 @@ export class UnsyncedFileTracker {
     if (!this.#files.has(node)) this.#files.set(node, this.nowMs);
   }
 
+  /** Records a change that the file server has made before it began this running sync of the file. */
+  changedBefore(request: bigint, node: bigint): void {
+    this.#syncing.set(request, new Set(this.#syncing.get(request)).add(node));
+  }
+
   /** Whether there are so many unsynced files that the shared volume's file server should sync them. */
   get isFull(): boolean {
     return this.#whole === undefined && this.#files.size > this.#filesMax;

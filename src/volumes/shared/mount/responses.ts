@@ -125,9 +125,7 @@ export class FileServerResponseHandler {
     // The name may be gone although its commit has failed, and an error does not say which file has lost it.
     if (fuseOpMayDeleteFile(operation) && COMMIT_ERRNOS.has(errno)) this.#leases.dropAll();
     if (operation === FUSE_OP.SYNCFS) this.#syncsAll = errno !== SHARED_VOLUME_ERRNO.ENOSYS;
-    // A new hard link counts only as a change of its folder.
-    if (errno === 0 && !isSynced && !isEmptyCopy(operation, answer))
-      for (const file of operation === FUSE_OP.LINK ? [node] : changes) this.#noteUnsynced(file);
+    if (errno === 0 && !isSynced && !isEmptyCopy(operation, answer)) this.#noteChanges(pending);
     const noted = errno === 0 ? this.#recordEffect(pending, answer, isLeased) : answer;
     if (!isLeased && errno === 0) disableKernelCaching(operation, noted);
     // Earlier writes may have been acknowledged here, and then failed at the file server.
@@ -186,6 +184,13 @@ export class FileServerResponseHandler {
     for (const node of decodeInodeNumbers(answer.subarray(FUSE_OUT_HEADER_BYTES + FUSE_ATTR_BYTES)))
       this.#local.memory.forgetFile(node);
     return truncateFuseResponse(answer, FUSE_OUT_HEADER_BYTES);
+  }
+
+  #noteChanges({ operation, node, changes, coveredBy: sync }: PendingFuseRequest): void {
+    // If the file counted as unsynced after that sync, the loss of the file server would fail its next close for nothing.
+    if (sync !== undefined && this.#pending.all.has(sync)) return this.#unsynced.changedBefore(sync, node);
+    // A new hard link counts only as a change of its folder.
+    for (const file of operation === FUSE_OP.LINK ? [node] : changes) this.#noteUnsynced(file);
   }
 
   #noteUnsynced(node: bigint): void {
