@@ -41,11 +41,16 @@ export class StoreKeyIndex {
   get(key: StoreKey): IndexedKey | undefined {
     const known = this.#known.get(key);
     if (known !== undefined || this.#known.size === this.#size) return known;
+    const found = this.search(key);
+    if (found !== undefined) this.#known.set(key, found);
+    return found;
+  }
+
+  /** Like `get`, for a key from a snapshot, which is not added to the lookup Map. */
+  search(key: StoreKey): IndexedKey | undefined {
     const { records } = this.#chunks[this.#chunkOf(key)]!;
     const found = records[lowerBound(records, key)];
-    if (found?.key !== key) return undefined;
-    this.#known.set(key, found);
-    return found;
+    return found?.key === key ? found : undefined;
   }
 
   /** Add a key that does not exist yet. It counts as live unless its latest version is a tombstone. */
@@ -146,7 +151,7 @@ export class StoreKeyIndex {
   #chunkOf(key: StoreKey): number {
     // Try the last chunk first: writes of one kind come together, and a key is looked up before it is added.
     if (this.#isIn(key, this.#last)) return this.#last;
-    this.#last = this.#search(key);
+    this.#last = this.#searchChunks(key);
     return this.#last;
   }
 
@@ -157,7 +162,7 @@ export class StoreKeyIndex {
     return next === undefined || next.key > key;
   }
 
-  #search(key: StoreKey): number {
+  #searchChunks(key: StoreKey): number {
     let low = 0;
     let high = this.#chunks.length - 1;
     while (low < high) {

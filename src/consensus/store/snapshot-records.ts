@@ -59,12 +59,12 @@ export function readSnapshotEvent(reader: ByteReader, state: StoreState, slab: S
   const deleted = reader.byte() === 1;
   const endsTransaction = reader.byte() === 1;
   const key = reader.string();
-  const record = state.index.get(key);
+  const record = state.index.search(key);
   const older = record?.latest;
   const value = readSnapshotKeyVersion(reader, { deleted, older, slabs: state.slabs, slab });
   value.endsTransaction = endsTransaction;
   const previous = older === undefined || older.deleted ? undefined : older;
-  if (record === undefined) state.index.insert({ key, latest: value });
+  if (record === undefined) state.index.load({ key, latest: value });
   else state.index.setLatest(record, value);
   const revision = value.modRevision;
   // For a deletion exactly at the compaction floor, the previous value has been compacted. Watches start above the
