@@ -13,6 +13,7 @@ import { missingHere } from '#src/volumes/process/devices/device.ts';
 import { background, createLab, eventually, type Lab } from '#test/support/lab.ts';
 import { loseMachine } from '#test/support/lost-machine.ts';
 import { median, percentile } from './load.ts';
+import { orderOfTurn } from './turns.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 const SCALE = 5;
@@ -114,26 +115,26 @@ export async function startDatabase(place: string, port: number, scale = SCALE):
 }
 
 /**
- * Runs pgbench alternately against one PostgreSQL per folder, and returns the median transactions per second for each
- * number of clients.
+ * Runs pgbench alternately against one PostgreSQL per folder. Returns the transactions per second by number of clients,
+ * folder and round. A first round warms the processes up, and does not count.
  */
 export async function pgbenchRates(
   places: readonly string[],
   { clients, rounds, seconds }: { clients: readonly number[]; rounds: number; seconds: number },
-): Promise<number[][]> {
+): Promise<number[][][]> {
   const databases: Database[] = [];
   const rates = clients.map(() => places.map((): number[] => []));
   try {
     for (const [index, place] of places.entries()) databases.push(await startDatabase(place, 5440 + index));
-    for (let round = 0; round < rounds; round += 1)
+    for (let round = 0; round <= rounds; round += 1)
       for (const [of, count] of clients.entries())
-        for (const [index, database] of databases.entries())
+        for (const [index, database] of orderOfTurn([...databases.entries()], round))
           rates[of]![index]!.push(await database.rate({ clients: count, seconds }));
   } finally {
     await Promise.all(databases.map((database) => database.stop()));
     for (const place of places) rmSync(join(place, 'database'), { recursive: true, force: true });
   }
-  return rates.map((seen) => seen.map(median));
+  return rates.map((seen) => seen.map((ofRounds) => ofRounds.slice(1)));
 }
 
 /** Runs PostgreSQL on a replicated volume, fills pgbench's tables, and returns the database's URL. */

@@ -18,6 +18,7 @@ import { sharedRows } from './volumes-shared.ts';
 import { writeBackRows } from './volumes-write-back.ts';
 import { cpuSeconds, median, row, titles } from './load.ts';
 import { cpuOf } from './processes.ts';
+import { estimateRatio, formatRatio } from './ratios.ts';
 
 const LOAD = fileURLToPath(new URL('volumes-load.ts', import.meta.url));
 const VOLUME_BYTES = 2 ** 30;
@@ -29,6 +30,7 @@ const IDLE_MS = 5000;
 const SETTLED_MS = 75_000;
 const MORE_VOLUMES = 20;
 const CLIENTS = [1, 4];
+const DATABASE_ROUNDS = 10;
 /** The kinds of work in volumes-load.ts, in the order in which they run. */
 const UNITS = {
   sequentialWrite: 'written in one go and synced, MB/s',
@@ -87,7 +89,7 @@ export async function volumesBench({
     ];
     titles(['Median', ...places.map(({ name }) => name), 'Times as good', 'The floor, times as good']);
     if (only !== 'database') await byteRows(places, { rounds, ms });
-    if (only === 'database' || (only === '' && hasPostgres())) await databaseRows(places, rounds);
+    if (only === 'database' || (only === '' && hasPostgres())) await databaseRows(places, quick ? 1 : DATABASE_ROUNDS);
     await floor.verify();
   } finally {
     await floor.end();
@@ -166,7 +168,10 @@ const withRatios = ([plain = NaN, floor = NaN, own = NaN]: number[]): number[] =
 
 async function databaseRows(places: readonly Place[], rounds: number): Promise<void> {
   const paths = places.map(({ path }) => path);
-  const rates = await pgbenchRates(paths, { clients: CLIENTS, rounds, seconds: 5 });
-  for (const [index, clients] of CLIENTS.entries())
-    row([`pgbench, clients: ${clients}, transactions a second`, ...withRatios(rates[index]!)]);
+  const rates = await pgbenchRates(paths, { clients: CLIENTS, rounds, seconds: 3 });
+  for (const [index, clients] of CLIENTS.entries()) {
+    const [plain = [], floor = [], own = []] = rates[index]!;
+    const ratios = [own, floor].map((side) => formatRatio(estimateRatio(side.map((rate, at) => rate / plain[at]!))));
+    row([`pgbench, clients: ${clients}, transactions a second`, ...[plain, floor, own].map(median), ...ratios]);
+  }
 }
