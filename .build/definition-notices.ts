@@ -1,5 +1,5 @@
 /**
- * Credits the projects whose API definitions a release contains, and Kubernetes for the behaviour and messages that follow its source.
+ * Credits the projects whose API definitions a release contains, and those whose source its behaviour and messages follow.
  * A definition of a group that is not listed here stops the build.
  */
 import { globSync, readFileSync } from 'node:fs';
@@ -16,6 +16,18 @@ const ORIGINS: readonly (readonly [group: RegExp, origin: { project: string; aut
   [/\.karmada\.io$/, { project: 'karmada-io/karmada', authors: 'The Karmada Authors' }],
 ];
 const OWN_GROUP = /(?:^|\.)kontiki\.io$/;
+
+/** What follows the source of other projects than Kubernetes. The files cite it after `Source:`. */
+const FOLLOWED = [
+  ['Metrics, PromQL and alerting rules', 'prometheus/prometheus', 'The Prometheus Authors', 'Apache-2.0'],
+  ['The routing of alerts', 'prometheus/alertmanager', 'The Prometheus Authors', 'Apache-2.0'],
+  ['Charts in the dashboard', 'helm/helm', 'The Helm Authors', 'Apache-2.0'],
+  ['The functions of charts', 'Masterminds/sprig', 'Masterminds', 'MIT'],
+  ['Go templates', 'golang/go', 'The Go Authors', 'BSD-3-Clause'],
+].map(
+  ([what, project, authors, licence]) =>
+    `${what}\n\nThe behaviour and messages follow https://github.com/${project} (${licence}). Copyright ${authors}.`,
+);
 
 const noticeOf = (what: string, { project, authors }: (typeof ORIGINS)[number][1]): string =>
   `${what} (Apache-2.0)\n\nAdapted from https://github.com/${project}. Copyright ${authors}.\n` +
@@ -39,5 +51,6 @@ export function noticesOfDefinitions(root: string): string[] {
   const builtIn = "Kubernetes' API types, their descriptions, and the default roles, priority classes and flow schemas";
   const followed =
     "The behaviour and messages of the API server, controllers, scheduler and kubelet, which follow Kubernetes' source";
-  return [...[builtIn, followed].map((what) => noticeOf(what, ofKubernetes('kubernetes/kubernetes'))), ...ofGroups];
+  const ofBuiltIn = [builtIn, followed].map((what) => noticeOf(what, ofKubernetes('kubernetes/kubernetes')));
+  return [...ofBuiltIn, ...FOLLOWED, ...ofGroups];
 }

@@ -26,8 +26,10 @@ test('a nested package gets its notice, also from its README', (t) => {
   t.regex(noticesOfInstalledPackages(folder).join(), /^@a\/b 1\n\nCopyright Ann,c 2 \(MIT\).*Copyright Bob$/s);
 });
 
-test("the notices credit Kubernetes' source for behaviour and messages", (t) => {
-  t.regex(noticesOfDefinitions(folderWith(t, {})).join(), /behaviour and messages.*\n\n.*The Kubernetes Authors/);
+test('the notices credit the sources that behaviour and messages follow', (t) => {
+  const notices = noticesOfDefinitions(folderWith(t, {})).join();
+  t.regex(notices, /behaviour and messages.*\n\n.*The Kubernetes Authors/);
+  for (const name of ['Prometheus', 'Helm', 'Go']) t.true(notices.includes(`The ${name} Authors`), name);
 });
 
 test('a package without a licence, and a definition of unknown origin, stop the build', (t) => {
