@@ -89,6 +89,19 @@ test('saved results with places, work and throughput are drawn over time', (t) =
   t.true(names.includes('reads-over-time') && names.includes('writes-over-time'), names.join());
 });
 
+test('saved results keep their scarce resources, and goodput and queues are drawn over time', (t) => {
+  const results = savedResultsWith('scarce-resources');
+  t.like(results.experiment.world, { disk: { bytesPerSecond: 1e6 }, load: { patience: { retries: 1 } } });
+  const names = buildReportFigures(results).map(({ name }) => name);
+  t.true(names.includes('goodput-over-time') && names.includes('queuedRequests-over-time'), names.join());
+});
+
+test('saved results keep the zones, and what a run without safeguards has broken', (t) => {
+  const results = savedResultsWith('zones');
+  t.like(results.experiment.world, { zones: { n3: 'rome' } });
+  t.regex(experimentWarnings(results).join(), /without its safeguards it breaks/);
+});
+
 test('saved results keep what distorts their figures', (t) => {
   const results = savedResultsWith('distortions');
   t.regex(experimentWarnings(results).join(), /ended without a leader.*ended while requests waited/);
