@@ -190,6 +190,7 @@ export class SharedVolumeFileServer {
       mounted: this.#options.mounted,
       lost: [...session.lost].map(String),
       commits: true,
+      hello: hello.number,
     };
     this.#responder.send(client, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.WELCOME, welcome));
     if (session.remembers) this.#leases.begin(client, nowMs);

@@ -76,6 +76,9 @@ export class SharedVolumeMount {
   #others: readonly string[] = [];
   #mounted: string | undefined;
   #isHandedOver = false;
+  #hellos = 0;
+  /** Each hello ends the leases at the file server, so none counts before the last one has been answered. */
+  #isLastHelloAnswered = false;
 
   constructor({ connection, clock, random, limits = SHARED_VOLUME_LIMITS, ended, before }: SharedVolumeMountOptions) {
     this.#session = before?.session ?? random.uuid();
@@ -191,7 +194,7 @@ export class SharedVolumeMount {
 
   #sendHello(): void {
     this.#link.needsHello = false;
-    const hello = this.#hello();
+    const hello = { ...this.#hello(), number: (this.#hellos += 1) };
     this.#openFiles.takeQuiet();
     this.#link.send(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.HELLO, hello));
   }
@@ -237,7 +240,7 @@ export class SharedVolumeMount {
         // This frame responds to a lease renewal from before the last hello. That hello has ended those leases, so the
         // frame is ignored.
         if (!this.#link.isWelcome) return;
-        this.#leases.renewed(content);
+        if (this.#isLastHelloAnswered) this.#leases.renewed(content);
         if (this.#link.needsHello && this.#link.isOpen) {
           this.#leaveHome();
           this.#sendHello();
@@ -275,7 +278,8 @@ export class SharedVolumeMount {
   }
 
   #welcome(welcome: FileServerWelcome): void {
-    const { mounted, lost } = welcome;
+    const { mounted, lost, hello = this.#hellos } = welcome;
+    this.#isLastHelloAnswered = hello === this.#hellos;
     if (this.#mounted !== undefined && this.#mounted !== mounted) {
       this.#unsynced.loseAll();
       this.#local.forgetVersions();

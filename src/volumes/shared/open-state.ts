@@ -112,6 +112,11 @@ export class OpenFilesAndLocks {
     else if (lock.kind === 'flock') this.#locks.free(lock);
   }
 
+  /** Whether a SETLKW can wait. One that only releases or weakens a lock cannot. */
+  mayWait(node: bigint, body: Buffer): boolean {
+    return !isFuseUnlockRequest(body) && !this.#locks.covers(parseLockRequest('', node, body));
+  }
+
   /**
    * Records a SETLK or SETLKW that the shared volume's file server has answered. Returns whether a lock was acquired.
    */

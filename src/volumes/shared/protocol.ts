@@ -300,6 +300,8 @@ export interface HeldFileLock {
 export interface SharedMountHello {
   /** The id of this mount's session. A hello with a different id starts a new session, which inherits no open files. */
   session: string;
+  /** Counts the mount's hellos, several of which may be on their way. Releases up to 0.9.0 omit it. */
+  number?: number;
   open: OpenFileCount[];
   /**
    * The open files that no file server has been told about. This is for the machine's next process, not for the shared
@@ -331,6 +333,8 @@ export interface FileServerWelcome {
   lost: string[];
   /** True if changes of names and attributes are durable when they are answered. Earlier releases omit it. */
   commits?: boolean;
+  /** The number of the hello that this answers, if that had one. */
+  hello?: number | undefined;
 }
 
 export function encodeSharedVolumeFrame(kind: number, content?: Uint8Array | object): Buffer {

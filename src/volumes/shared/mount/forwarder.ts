@@ -132,6 +132,8 @@ export class RequestForwarder {
   interrupt(bytes: Buffer, unique: bigint): void {
     const pending = this.#pending.all.get(unique);
     if (pending?.operation !== FUSE_OP.SETLKW) return;
+    // `locking` has already recorded its effect, so EINTR would tell the program that it still has the former lock.
+    if (!this.#openFiles.mayWait(pending.node, pending.bytes.subarray(FUSE_IN_HEADER_BYTES))) return;
     pending.isInterrupted = true;
     if (this.#link.isWelcome) this.#link.send(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.REQUEST, Buffer.from(bytes)));
     else this.fail(unique, SHARED_VOLUME_ERRNO.EINTR);
