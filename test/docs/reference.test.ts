@@ -85,8 +85,9 @@ test('experiments.md has every rule, verdict and included experiment', (t) => {
   );
   t.deepEqual(sorted(['measured', ...firstColumn('experiments', 'Verdicts')]), sorted(endings));
   const files = readdirSync(new URL('cluster-config/experiments/', root), { recursive: true, encoding: 'utf8' });
-  for (const name of firstColumn('experiments', 'Included experiments'))
-    t.true(files.includes(name), `${name} is not in cluster-config/experiments`);
+  const named = all(section('experiments', 'Included experiments'), /`([\w-]+\.yaml|incidents)`/g);
+  t.true(named.length > 10);
+  for (const name of named) t.true(files.includes(name), `${name} is not in cluster-config/experiments`);
 });
 
 test('clients.md lists the client versions that the tests install', (t) => {

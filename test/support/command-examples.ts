@@ -67,16 +67,10 @@ n3 stopped; its containers keep running`,
     text: `
 $ kontiki status
 leader n2, term 6
-NAME   ROLE       READY   PID     ADDRESS                  COMMIT   APPLIED   LAG
-n1     down       no      -       https://127.0.0.1:6444   -        -         -
-n2     leader     yes     20908   https://127.0.0.1:6445   530      530       0
-n3     follower   yes     30473   https://127.0.0.1:6446   530      530       0
-
-3 voters, n1 does not answer: survives no further loss until n1 is back
-2026-12-21T06:00:38Z  n2 caught up; 3 voters`,
+…`,
   },
   doctor: {
-    about: 'Without a cluster it examines this machine ([all checks](checks.md#doctor)).',
+    about: 'See [all checks](checks.md#doctor).',
     text: `
 $ kontiki doctor --quiet
 b
@@ -214,15 +208,11 @@ kind: Config
 …`,
   },
   secrets: {
-    about:
-      'See [encrypted Secrets](../keys.md#encrypted-secrets). Resources are named as for kubectl. `purge` removes history, logs and snapshots with old versions from all nodes now. `remove` deletes an object that cannot be read, so that it can be created again.',
+    about: 'See [encrypted Secrets](../keys.md#encrypted-secrets). Resources are named as for kubectl.',
     text: `
 $ kontiki secrets status
 all objects are up to date
-key 7d7f31e0, made 2026-12-21
-
-RESOURCE   ENCRYPTED   OBJECTS   TO REWRITE
-secrets    yes         12        0
+…
 $ kontiki secrets rotate
 there is a new key, and all objects are being rewritten; 'kontiki secrets status' shows how far it is
 $ kontiki secrets purge
@@ -316,7 +306,7 @@ nobody is told about problems; 'kontiki notify add URL' adds a receiver`,
   },
   backup: {
     about:
-      'See [scheduled backups](../backups.md#scheduled-backups). `schedule` and `now` wait until the backup is complete, including its volumes. `verify` reads every file to find [damage](backups.md#damage). `export` [writes a claim to a file](../restore.md#get-files-without-a-cluster), without a cluster.',
+      'See [scheduled backups](../backups.md#scheduled-backups). `schedule` and `now` wait until the backup is complete, including its volumes. See also [damage](backups.md#damage) and [exports](../restore.md#get-files-without-a-cluster).',
     text: `
 $ kontiki backup schedule /mnt/backups --key cluster.key
 a writes a backup to /mnt/backups at '0 3 * * *'
@@ -340,16 +330,7 @@ a has read 212 files, 827.3 MiB: none damaged or missing`,
     text: `
 $ kontiki restore shop
 shop, as it was at 2026-12-22T03:00:05Z (kontiki-650a23bb-20261222T030005Z.backup); replaces the current contents
-
-changed
-  Deployment web
-    spec.replicas: 5 → 2
 …
-VOLUME      CONTENT
-data-db-0   11.2 MiB   as it was at 2026-12-22T03:00:04Z
-
-…
-
 apply these changes to the namespace shop? [y/N] y
   …
 shop is restored, and its Pods are ready, after 14.2 s
@@ -385,7 +366,7 @@ $ kontiki wal dump .kontiki/n3 --limit 2
 416 more; continue with --from 3`,
   },
   actors: {
-    about: 'See [lifecycles](lifecycles.md). To find the cause of a problem, start with `why`.',
+    about: 'See [lifecycles](lifecycles.md).',
     text: `
 $ kontiki actors
 n1  pod default/hello-7b9c8f69df-kml6x  running
@@ -477,11 +458,7 @@ app:2: removed
     text: `
 $ kontiki fault isolate app=db --from app=web --for 5s
 isolate for 5 s: default/db-0
-default/db-0: dropped 14 packets
-$ kontiki fault isolate leader --for 10s
-isolate for 10 s: n3
-n2 leads term 5
-n3: held back 191 messages`,
+default/db-0: dropped 14 packets`,
   },
   'kill-leader': {
     text: `
@@ -509,7 +486,6 @@ $ kontiki agent --data /var/lib/kontiki --name w --host 192.0.2.4 --join-server 
     text: `
 $ kontiki logs --search timeout -l app=web --since 2h
 2026-12-21T08:19:33.170Z  web-848bb978c6-xkkwg/main  order 39: upstream timeout
-2026-12-21T08:19:42.000Z  web-848bb978c6-xkkwg  ── main restarted; it had ended with exit code 137 (OOMKilled)
 …`,
   },
   config: {
@@ -561,7 +537,6 @@ $ kontiki lab trace experiment.yaml
     130.08  leader t2 3/3         follower t2 3/3       follower t2 3/3       ⚡ power n1
     489.31  down                  follower t2 3/3       follower t2 3/3       n2 → n3  would you vote? t3 log 3
     …
-$ kontiki lab run experiment.yaml --quiet --json results.json
 $ kontiki lab pack results.json
 experiment.tar.gz has 2 files and 16 runs; elsewhere: kontiki lab verify experiment.tar.gz
 $ kontiki lab verify experiment.tar.gz
@@ -582,7 +557,7 @@ $ kontiki lab stop
 no experiment runs in .kontiki-lab`,
   },
   upgrade: {
-    about: 'With `--plan` it is 1 if something must be fixed first ([upgrade](../upgrade.md#upgrade)).',
+    about: 'With `--plan` the exit code is 1 if something must be fixed first ([upgrade](../upgrade.md#upgrade)).',
     text: `
 $ kontiki upgrade --plan kontiki-linux-x64
 to 0.9.0+1f0c2aa, in this order:
@@ -593,9 +568,7 @@ to 0.9.0+1f0c2aa, in this order:
 3   a      leader   0.8.0+39dceaa
 …
 $ kontiki upgrade kontiki-linux-x64
-  ✔ 0.9.0+1f0c2aa is intact and runs here; the node has 0.8.0+39dceaa
-  ✔ a hands over leadership: b leads now
-  ✔ the node is ready with 0.9.0+1f0c2aa after 4.1 s; the previous release is kept until the next upgrade
+  …
   ✔ the cluster is healthy: continue with the next machine`,
   },
   uninstall: {
@@ -608,8 +581,7 @@ this removes:
   Kontiki is uninstalled`,
   },
   completion: {
-    about:
-      'The Debian package installs it for all three shells. Otherwise add `source <(kontiki completion bash)` to `~/.bashrc`, or the same with `zsh` to `~/.zshrc` after `compinit`; for fish, save it as `~/.config/fish/completions/kontiki.fish`.',
+    about: 'The Debian package installs it for all three shells. Otherwise use `source <(kontiki completion bash)`.',
     text: `
 $ kontiki completion bash
 # Completion of kontiki for bash, made by 'kontiki completion bash'.

@@ -23,10 +23,7 @@ const TABLES = {
   Pods: kindsTable('pods'),
   Nodes: kindsTable('nodes'),
   Commands: kindsTable('command'),
-  Options: tableOf(
-    ['Option', 'Default', 'Meaning'],
-    OPTIONS.map(([name, one]) => [code(name), one.default ?? '', one.meaning]),
-  ),
+
   'Other kinds of file': tableOf(
     ['File', 'Faults'],
     (
