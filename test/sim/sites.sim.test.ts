@@ -30,12 +30,18 @@ test.serial(
 );
 
 if (isLong) {
-  test.serial('a scale that meets a 404 while the home is cut off is not reported as lost', async (t) => {
-    const { violations, story } = await runAsyncSimulation((settle) =>
-      runMultiSiteSimulation({ seed: 8_158_282, profile: 'hostile', federationKinds, settle }),
-    );
-    t.deepEqual(violations, [], story.join('\n'));
-  });
+  for (const [seed, title] of [
+    [8_158_282, 'a scale that meets a 404 while the home is cut off is not reported as lost'],
+    [20_270_131, "a StatefulSet's Pods beyond its share do not count as being in place"],
+    [20_270_168, 'a cluster that returns keeps the replicas that a user has just added there'],
+    [20_270_177, "a lost cluster's last report does not remove its replacements when it returns"],
+  ] as const)
+    test.serial(title, async (t) => {
+      const { violations, story } = await runAsyncSimulation((settle) =>
+        runMultiSiteSimulation({ seed, profile: 'hostile', federationKinds, settle }),
+      );
+      t.deepEqual(violations, [], story.join('\n'));
+    });
 
   test.serial('federation simulations with further flaky and hostile seeds have no violation', async (t) => {
     for (let seed = 1; seed <= seedsOf(0.1); seed += 1) {

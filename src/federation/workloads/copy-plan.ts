@@ -242,7 +242,8 @@ function withKept(
   { name }: PlacementCluster,
   object: KubeObject | undefined,
 ): ClusterPlacementRecord {
-  const share = placement.shares[name];
+  // A cluster that has returned is listed as lost until the next placement.
+  const share = placement.shares[name] ?? placement.lost?.[name];
   if (object === undefined || share === undefined) return placement;
   const replicas = replicasKeptInCluster(
     record,

@@ -127,6 +127,7 @@ export interface ClusterPlacementPlanInput {
 export function planClusterPlacement(input: ClusterPlacementPlanInput): ClusterPlacementRecord | undefined {
   const { record, members, previous, needed = new Set<ClusterName>(), nowMs } = input;
   const { lost, emptied } = leftClusters(members, record.policy?.spec, nowMs);
+  for (const name of returnedWithoutReport(input)) lost.add(name);
   const refused = refusing(input);
   const { placed, failed, preserved } = withoutFailed(input, new Set([...lost, ...emptied, ...refused]));
   const shares = keepReplicasUntilReplaced(
@@ -152,6 +153,16 @@ export function planClusterPlacement(input: ClusterPlacementPlanInput): ClusterP
   };
   return previous !== undefined && deepEqual(next, previous) ? undefined : { ...next, plannedAt: formatTime(nowMs) };
 }
+
+/**
+ * The lost clusters whose last report is about an earlier generation. They stay lost for this object after their return,
+ * until they report again: they may have scaled down since, and the old count would remove their replacements.
+ */
+const returnedWithoutReport = ({ record, previous, reported }: ClusterPlacementPlanInput): ClusterName[] =>
+  Object.keys(previous?.lost ?? {}).filter((name) => {
+    const report = reported.get(name);
+    return report?.uid === record.uid && report.generation < record.generation;
+  });
 
 /**
  * The clusters that reject an object whose replicas are divided. For other objects rejections are ignored, since no

@@ -65,7 +65,7 @@ export function replicasKeptInCluster(
   cluster: ClusterName,
   has: number,
 ): number {
-  const share = placement.shares[cluster]?.replicas ?? 0;
+  const share = (placement.shares[cluster] ?? placement.lost?.[cluster])?.replicas ?? 0;
   const wanted = desiredWorkloadReplicas(record.object);
   // Jobs are excluded, because keeping extra replicas would also change each copy's `completions`.
   if (wanted === undefined || record.object.kind === 'Job' || placement.reason !== 'Success') return share;
@@ -75,7 +75,7 @@ export function replicasKeptInCluster(
   return Math.max(share, Math.min(has, share + wanted - placed));
 }
 
-type Placed = Pick<ClusterPlacementRecord, 'shares' | 'reason'>;
+type Placed = Pick<ClusterPlacementRecord, 'shares' | 'lost' | 'reason'>;
 
 /** The resource requests of one replica, with `cpu` in millicores. */
 export function replicaResourceRequests(object: KubeObject): FreeNodeResources {

@@ -156,12 +156,16 @@ export class FederationInvariantChecks {
 
   /** Returns true if all replicas run where they are placed. Extra replicas may briefly run elsewhere. */
   #isInPlace(workload: SiteWorkloadName, wanted: number): boolean {
-    const shares = Object.entries(this.#placements.get(federationKeyOfWorkload(workload))?.shares ?? {});
+    const placement = this.#placements.get(federationKeyOfWorkload(workload));
+    const shares = Object.entries(placement?.shares ?? {});
     const isThere = ([name, { replicas }]: (typeof shares)[number]): boolean => {
       const site = this.#sites.all.find((one) => one.name === name)!;
       if (this.#shrinking.some((one) => one.workload === workload && one.site === site && one.replicas < replicas))
         return false;
-      return !this.#sites.lost.has(site) && this.running.podsOf(site, workload).length >= replicas;
+      // A StatefulSet removes the ordinals beyond its share, whether or not those within it run.
+      const start = placement?.ordinals?.[name];
+      const isKept = (pod: string): boolean => start === undefined || Number(pod.split('-').at(-1)) < start + replicas;
+      return !this.#sites.lost.has(site) && this.running.podsOf(site, workload).filter(isKept).length >= replicas;
     };
     return shares.reduce((sum, [, { replicas }]) => sum + replicas, 0) >= wanted && shares.every(isThere);
   }

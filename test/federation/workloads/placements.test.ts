@@ -42,6 +42,15 @@ const deployment = (replicas: number): PropagatedObjectRecord => ({
   overrides: [],
 });
 
+const reportOf = (generation: number, available: number): CopyStatusRecord => ({
+  type: '',
+  uid: 'u',
+  generation,
+  applied: true,
+  health: 'Healthy',
+  available,
+});
+
 class World {
   replicas = 6;
   placement: ClusterPlacementRecord | undefined;
@@ -62,7 +71,7 @@ class World {
   step(nowMs: number): void {
     const reported = NAMES.filter((name) => !this.lost.has(name)).map((name): [string, CopyStatusRecord] => [
       name,
-      { type: '', uid: 'u', generation: 0, applied: true, health: 'Healthy', available: this.running.get(name) ?? 0 },
+      reportOf(this.replicas, this.running.get(name) ?? 0),
     ]);
     const input = { record: deployment(this.replicas), members: this.members(), reported: new Map(reported), nowMs };
     this.placement = planClusterPlacement({ ...input, previous: this.placement }) ?? this.placement;
@@ -107,7 +116,7 @@ test('replicas that a user added in one cluster keep running there until their r
   ): ClusterPlacementRecord => {
     const reported = Object.entries(available).map(([name, count]): [string, CopyStatusRecord] => [
       name,
-      { type: '', uid: 'u', generation: 0, applied: true, health: 'Healthy', available: count },
+      reportOf(0, count),
     ]);
     const members = ['a', 'b'].map((name) => member(name, { pods: 20 }));
     const replicas = previous === undefined ? 2 : 6;
@@ -143,7 +152,7 @@ test("replicasKeptInCluster exceeds a cluster's share only while some replicas a
 test('replacements that are not yet reported stay when the lost cluster returns without its replicas', (t) => {
   const reported = Object.entries({ a: 1, b: 1, c: 3 }).map(([name, available]): [string, CopyStatusRecord] => [
     name,
-    { type: '', uid: 'u', generation: 0, applied: true, health: 'Healthy', available },
+    reportOf(6, available),
   ]);
   const previous: ClusterPlacementRecord = {
     uid: 'u',
@@ -158,4 +167,31 @@ test('replacements that are not yet reported stay when the lost cluster returns 
   const { a, b, c } = planClusterPlacement(input)!.shares;
   t.is(a!.replicas, 2);
   t.is(b!.replicas + c!.replicas, 5);
+});
+
+const AFTER_A_LOSS: ClusterPlacementRecord = {
+  uid: 'u',
+  generation: 6,
+  shares: { b: { replicas: 3 }, c: { replicas: 3 } },
+  lost: { a: { replicas: 2 } },
+  reason: 'Success',
+  plannedAt: '1970-01-01T00:00:00Z',
+};
+
+test('replacements stay until the cluster that has returned reports on the present generation', (t) => {
+  const planWith = (report: CopyStatusRecord): ClusterPlacementRecord | undefined =>
+    planClusterPlacement({
+      record: deployment(6),
+      members: ['a', 'b', 'c'].map((name) => member(name, { pods: 20 })),
+      previous: AFTER_A_LOSS,
+      reported: new Map(Object.entries({ a: report, b: reportOf(6, 3), c: reportOf(6, 3) })),
+      nowMs: 0,
+    });
+  t.is(planWith(reportOf(5, 2)), undefined);
+  t.deepEqual(planWith(reportOf(6, 2))?.shares, { a: { replicas: 2 }, b: { replicas: 2 }, c: { replicas: 2 } });
+});
+
+test('a cluster that has returned keeps the replicas that a user added there, until they are placed', (t) => {
+  t.is(replicasKeptInCluster(deployment(9), AFTER_A_LOSS, 'a', 9), 5);
+  t.is(replicasKeptInCluster(deployment(6), AFTER_A_LOSS, 'a', 6), 2);
 });
