@@ -38,6 +38,9 @@ async function playFreely(t: ExecutionContext, page: Page): Promise<void> {
   await pressWithKeyboard(buttonNamed(page, /^StatefulSet db 2\/2/));
   await page.getByRole('img', { name: /Now: all Pods available/ }).waitFor();
   await page.keyboard.press('Escape');
+  // The partition must outlast the next clicks, which can take seconds on a busy machine.
+  await page.getByLabel('Speed').selectOption('1');
+  await page.getByLabel('Duration').selectOption('120');
   await buttonNamed(page, 'More faults').click();
   await buttonNamed(page, 'Split off two').click();
   await buttonNamed(page, 'More faults').click();
