@@ -43,7 +43,16 @@ export function packPostgresImage(folder: string): string {
   const programs = ['/bin/sh', '/bin/chown', ...['postgres', 'initdb'].map((name) => join(postgresFolder!, name))];
   const libraries = new Set(run('ldd', ...programs).match(/\/\S+(?= \(0x)/g));
   const zones = ['/usr/share/zoneinfo/UTC', '/usr/share/zoneinfo/Etc/UTC'];
-  const files = [BUSYBOX!, ...programs, ...modules, ...libraries, ...zones, configured('--sharedir')];
+  // With the cache, the loader also finds libraries outside its own folders, such as a second compiler's.
+  const files = [
+    BUSYBOX!,
+    ...programs,
+    ...modules,
+    ...libraries,
+    '/etc/ld.so.cache',
+    ...zones,
+    configured('--sharedir'),
+  ];
   writeFileSync(join(folder, 'passwd'), `postgres:x:${POSTGRES_ID}:${POSTGRES_ID}::/:/bin/sh\n`);
   const archive = join(folder, 'postgres.tar');
   const own = ['-C', folder, '--transform', 's,^passwd$,etc/passwd,', 'passwd'];
