@@ -28,7 +28,7 @@ const forRunner = files && {
 };
 
 export default {
-  extensions: { ts: 'module' },
+  extensions: ['ts'],
   files: ['test/**/*.test.ts'],
   require: [join(import.meta.dirname, 'test/runner/worker-setup.ts')],
   workerThreads: false,

@@ -29,6 +29,7 @@ const OPTIONS = {
 
 const [, , target, noticesFile] = process.argv;
 if (target === undefined) throw new Error('name the file to write: node .build/playground.ts FILE');
+const defaultObjects = JSON.stringify(await readManifests());
 const [page, worker] = await Promise.all([
   build({
     ...OPTIONS,
@@ -40,7 +41,7 @@ const [page, worker] = await Promise.all([
     ...OPTIONS,
     entryPoints: ['src/lab/playground/worker/worker.ts'],
     inject: [MAP_METHODS, 'src/lab/playground/worker/buffer.ts'],
-    define: { DEFAULT_OBJECTS: JSON.stringify(JSON.stringify(await readManifests())) },
+    define: { DEFAULT_OBJECTS: JSON.stringify(defaultObjects) },
   }),
 ]);
 const textOf = ({ outputFiles }: typeof page | typeof worker, ending: string): string =>

@@ -171,7 +171,7 @@ test('a DaemonSet records a revision name collision in its status before it trie
   t.deepEqual(steps(planDaemonSet({ ...facts, daemonSet: { ...set, status } }, { nowMs: NOW_MS })), ['createRevision']);
 });
 
-test('property: a DaemonSet rollout ends with a new Pod on every node and never exceeds maxUnavailable', (t) => {
+test('property: a DaemonSet rollout ends with a new Pod on every node and never exceeds maxUnavailable', async (t) => {
   const old = daemonSet({}, {}, 'old');
   const revisions = [revisionOf(old, 1), revisionOf(daemonSet(), 2)];
   const strategy = fc.oneof(
@@ -179,7 +179,7 @@ test('property: a DaemonSet rollout ends with a new Pod on every node and never 
     fc.record({ maxUnavailable: fc.constant(0), maxSurge: fc.integer({ min: 1, max: 4 }) }),
   );
   // Random choices that decide which Pods finish terminating or become ready in each round.
-  const rounds = fc.infiniteStream(fc.boolean());
+  const rounds = fc.iterator(fc.boolean(), { minLength: Infinity });
   const property = fc.property(fc.integer({ min: 1, max: 8 }), strategy, rounds, (count, rollingUpdate, chance) => {
     const set = daemonSet({ updateStrategy: { type: 'RollingUpdate', rollingUpdate } });
     const all = nodes(count);
@@ -210,5 +210,5 @@ test('property: a DaemonSet rollout ends with a new Pod on every node and never 
     }
     return pods.length === count && pods.every(({ spec }) => spec?.containers[0]?.image === 'new');
   });
-  t.notThrows(() => fc.assert(property, { seed: 7, numRuns: 100 }));
+  await t.notThrowsAsync(fc.assert(property, { seed: 7, numRuns: 100 }));
 });

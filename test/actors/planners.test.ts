@@ -1,6 +1,6 @@
 /** Table-driven and property tests of the planners' calculations: rollout sizes, Pod rankings and statuses. */
 import test from 'ava';
-import fc, { describeFailure, runs } from '#test/support/fast-check.ts';
+import fc, { runs } from '#test/support/fast-check.ts';
 import { resolveRollingUpdateLimits, scaleReplicaSetsProportionally } from '#actors/deployment/sizes.ts';
 import { planDeployment } from '#test/actors/machines/deployment-plan.ts';
 import { planDeploymentStatus } from '#actors/deployment/status.ts';
@@ -187,7 +187,7 @@ test('a Deployment prunes only empty ReplicaSets beyond revisionHistoryLimit, lo
   t.deepEqual(plan.prune, ['a', 'b']);
 });
 
-test('property: a Deployment rollout finishes and never exceeds maxUnavailable or maxSurge', (t) => {
+test('property: a Deployment rollout finishes and never exceeds maxUnavailable or maxSurge', async (t) => {
   interface World {
     ready: Map<string, { ready: number; unready: number }>;
     sets: Map<string, ReplicaSet>;
@@ -228,48 +228,49 @@ test('property: a Deployment rollout finishes and never exceeds maxUnavailable o
       if (before?.spec !== undefined) world.sets.set(name, { ...before, spec: { ...before.spec, replicas: to } });
     }
   };
-  const run = fc.check(
-    fc.property(
-      fc.integer({ min: 1, max: 12 }),
-      fc.integer({ min: 0, max: 4 }),
-      fc.integer({ min: 0, max: 4 }),
-      fc.array(fc.tuple(fc.constantFrom(act, settle, report, become), fc.constantFrom('old', 'new')), {
-        maxLength: 120,
-      }),
-      (replicas, maxSurge, maxUnavailable, moves) => {
-        const object = deployment(replicas, rolling(maxSurge, maxUnavailable));
-        const bounds = resolveRollingUpdateLimits(object);
-        const world: World = {
-          sets: new Map([['old', set('old', replicas)]]),
-          ready: new Map([['old', { ready: replicas, unready: 0 }]]),
-        };
-        const check = () => {
-          const pods = [...world.ready.values()];
-          const available = pods.reduce((sum, { ready }) => sum + ready, 0);
-          const wanted = [...world.sets.values()].reduce((sum, { spec }) => sum + (spec?.replicas ?? 0), 0);
-          if (available < replicas - bounds.maxUnavailable) throw new Error(`${available} available of ${replicas}`);
-          if (wanted > replicas + bounds.maxSurge) throw new Error(`${wanted} wanted for ${replicas}`);
-        };
-        for (const [move, name] of moves) {
-          if (move === act) act(world, object);
-          else if (world.sets.has(name)) (move as typeof settle)(world, name);
-          check();
-        }
-        for (let i = 0; i < 200; i += 1) {
-          act(world, object);
-          for (const name of world.sets.keys()) {
-            settle(world, name);
-            become(world, name);
-            report(world, name);
+  await t.notThrowsAsync(
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 1, max: 12 }),
+        fc.integer({ min: 0, max: 4 }),
+        fc.integer({ min: 0, max: 4 }),
+        fc.array(fc.tuple(fc.constantFrom(act, settle, report, become), fc.constantFrom('old', 'new')), {
+          maxLength: 120,
+        }),
+        (replicas, maxSurge, maxUnavailable, moves) => {
+          const object = deployment(replicas, rolling(maxSurge, maxUnavailable));
+          const bounds = resolveRollingUpdateLimits(object);
+          const world: World = {
+            sets: new Map([['old', set('old', replicas)]]),
+            ready: new Map([['old', { ready: replicas, unready: 0 }]]),
+          };
+          const check = () => {
+            const pods = [...world.ready.values()];
+            const available = pods.reduce((sum, { ready }) => sum + ready, 0);
+            const wanted = [...world.sets.values()].reduce((sum, { spec }) => sum + (spec?.replicas ?? 0), 0);
+            if (available < replicas - bounds.maxUnavailable) throw new Error(`${available} available of ${replicas}`);
+            if (wanted > replicas + bounds.maxSurge) throw new Error(`${wanted} wanted for ${replicas}`);
+          };
+          for (const [move, name] of moves) {
+            if (move === act) act(world, object);
+            else if (world.sets.has(name)) (move as typeof settle)(world, name);
+            check();
           }
-          check();
-        }
-        return world.sets.get('new')?.spec?.replicas === replicas && world.sets.get('old')?.spec?.replicas === 0;
-      },
+          for (let i = 0; i < 200; i += 1) {
+            act(world, object);
+            for (const name of world.sets.keys()) {
+              settle(world, name);
+              become(world, name);
+              report(world, name);
+            }
+            check();
+          }
+          return world.sets.get('new')?.spec?.replicas === replicas && world.sets.get('old')?.spec?.replicas === 0;
+        },
+      ),
+      { numRuns: runs(150) },
     ),
-    { numRuns: runs(150) },
   );
-  t.false(run.failed, describeFailure(run));
 });
 
 const ready = (seconds: number) => [{ type: 'Ready', status: 'True', lastTransitionTime: ago(seconds) }];

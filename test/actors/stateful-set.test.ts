@@ -3,7 +3,7 @@
  * whatever the Pods do.
  */
 import test from 'ava';
-import fc, { describeFailure, runs } from '#test/support/fast-check.ts';
+import fc, { runs } from '#test/support/fast-check.ts';
 import type { StatefulSetPlan } from '#actors/statefulset/facts.ts';
 import { desiredClaimOwners, podOrdinalOf } from '#actors/statefulset/identity.ts';
 import { planStatefulSet } from '#actors/statefulset/plan.ts';
@@ -141,44 +141,45 @@ test('a StatefulSet with a huge replica count creates Pods in batches of 500', (
   t.is(world.step()?.length, 500);
 });
 
-test('property: an OrderedReady StatefulSet creates one Pod at a time after healthy predecessors, and converges', (t) => {
+test('property: an OrderedReady StatefulSet creates one Pod at a time after healthy predecessors, and converges', async (t) => {
   const event = fc.record({
     what: fc.constantFrom('ready', 'unready', 'scale', 'image', 'failed'),
     value: fc.integer({ min: 0, max: 4 }),
   });
-  const run = fc.check(
-    fc.property(fc.array(event, { maxLength: 25 }), (events) => {
-      const world = new World(setOf());
-      const act = (): void => {
-        const before = new Map(world.pods.map((pod) => [pod.metadata.name, pod.status?.conditions?.[0]?.status]));
-        const done = world.run();
-        if (done.length > 1) throw new Error(`at once: ${done.join(' ')}`);
-        const made = /^\+db-(\d+)$/.exec(done[0] ?? '')?.[1];
-        for (let lower = 0; lower < Number(made ?? 0); lower += 1)
-          if (before.get(`db-${lower}`) !== 'True') throw new Error(`${done[0]} before db-${lower} is ready`);
-        const names = new Set(world.pods.map(({ metadata }) => metadata.name));
-        if (names.size !== world.pods.length) throw new Error('two of one name');
-      };
-      for (const { what, value } of events) {
-        if (what === 'ready') world.all(true);
-        else if (what === 'unready') world.all(false, [value]);
-        else if (what === 'scale') world.change({ replicas: value });
-        else if (what === 'image') world.change({ template: template(`i${value}`) });
-        else for (const pod of world.pods.slice(value, value + 1)) pod.status = { phase: 'Failed' };
-        act();
-      }
-      for (let round = 0; round < 40; round += 1) {
-        world.all(true);
-        act();
-      }
-      const { replicas = 0, template: wanted } = world.set.spec ?? {};
-      const image = wanted?.spec?.containers[0]?.image;
-      const isThere = world.pods.length === replicas && world.plan().state === 'idle';
-      return isThere && world.pods.every(({ spec }) => spec?.containers[0]?.image === image);
-    }),
-    { seed: 22, numRuns: runs(150) },
+  await t.notThrowsAsync(
+    fc.assert(
+      fc.property(fc.array(event, { maxLength: 25 }), (events) => {
+        const world = new World(setOf());
+        const act = (): void => {
+          const before = new Map(world.pods.map((pod) => [pod.metadata.name, pod.status?.conditions?.[0]?.status]));
+          const done = world.run();
+          if (done.length > 1) throw new Error(`at once: ${done.join(' ')}`);
+          const made = /^\+db-(\d+)$/.exec(done[0] ?? '')?.[1];
+          for (let lower = 0; lower < Number(made ?? 0); lower += 1)
+            if (before.get(`db-${lower}`) !== 'True') throw new Error(`${done[0]} before db-${lower} is ready`);
+          const names = new Set(world.pods.map(({ metadata }) => metadata.name));
+          if (names.size !== world.pods.length) throw new Error('two of one name');
+        };
+        for (const { what, value } of events) {
+          if (what === 'ready') world.all(true);
+          else if (what === 'unready') world.all(false, [value]);
+          else if (what === 'scale') world.change({ replicas: value });
+          else if (what === 'image') world.change({ template: template(`i${value}`) });
+          else for (const pod of world.pods.slice(value, value + 1)) pod.status = { phase: 'Failed' };
+          act();
+        }
+        for (let round = 0; round < 40; round += 1) {
+          world.all(true);
+          act();
+        }
+        const { replicas = 0, template: wanted } = world.set.spec ?? {};
+        const image = wanted?.spec?.containers[0]?.image;
+        const isThere = world.pods.length === replicas && world.plan().state === 'idle';
+        return isThere && world.pods.every(({ spec }) => spec?.containers[0]?.image === image);
+      }),
+      { seed: 22, numRuns: runs(150) },
+    ),
   );
-  t.false(run.failed, describeFailure(run));
 });
 
 test("desiredClaimOwners follows the StatefulSet's retention policy, and leaves a claim with another controller unchanged", (t) => {

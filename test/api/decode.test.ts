@@ -145,7 +145,7 @@ test('request bodies such as DeleteOptions, Eviction, Scale and TokenRequest are
   }
 });
 
-test('random or corrupted protobuf is either decoded or rejected with 400', (t) => {
+test('random or corrupted protobuf is either decoded or rejected with 400', async (t) => {
   const whole = encodeProtobuf(
     DEPLOYMENT,
     { apiVersion: 'apps/v1', kind: 'Deployment' },
@@ -161,19 +161,19 @@ test('random or corrupted protobuf is either decoded or rejected with 400', (t) 
       t.true(isApiError(error, 'BadRequest'), String(error));
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(whole.length - 1), fc.nat(255), (at, byte) => survives(whole.with(at, byte))),
     { numRuns: runs(500) },
   );
   for (let length = 0; length < whole.length; length++) survives(whole.subarray(0, length));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (tail) => survives(Uint8Array.of(0x6b, 0x38, 0x73, 0, ...tail))),
     { numRuns: runs(300) },
   );
 });
 
-test('random JSON for any kind is either decoded or rejected with 400', (t) => {
-  fc.assert(
+test('random JSON for any kind is either decoded or rejected with 400', async (t) => {
+  await fc.assert(
     fc.property(
       fc.constantFrom(...BUILT_IN_KINDS),
       fc.jsonValue(),

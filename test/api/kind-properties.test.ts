@@ -29,8 +29,8 @@ const RUNS = isLong ? 100 : 10;
 for (const kind of BUILT_IN_KINDS) {
   const name = `${kind.apiVersion} ${kind.kind}`;
 
-  test(`${name}: a decoded object is unchanged by a round trip through JSON and through protobuf`, (t) => {
-    fc.assert(
+  test(`${name}: a decoded object is unchanged by a round trip through JSON and through protobuf`, async (t) => {
+    await fc.assert(
       fc.property(arbitraryObject(kind.typeName), (random) => {
         const object = decoded(kind, random);
         const { value } = parseStrictJson(JSON.stringify(object));
@@ -44,8 +44,8 @@ for (const kind of BUILT_IN_KINDS) {
     );
   });
 
-  test(`${name}: defaulting is idempotent, and validation and table rows never throw`, (t) => {
-    fc.assert(
+  test(`${name}: defaulting is idempotent, and validation and table rows never throw`, async (t) => {
+    await fc.assert(
       fc.property(arbitraryObject(kind.typeName), arbitraryObject(kind.typeName), (first, second) => {
         const object = decoded(kind, first);
         const other = decoded(kind, second);
@@ -113,10 +113,10 @@ function cpuFirst(metrics: Json[]): Json[] {
   return cpu === undefined ? metrics : [cpu, ...metrics.filter((one) => one !== cpu)];
 }
 
-test('an autoscaling/v2 HorizontalPodAutoscaler is unchanged by a round trip through v1', (t) => {
+test('an autoscaling/v2 HorizontalPodAutoscaler is unchanged by a round trip through v1', async (t) => {
   const v1 = kindNamed('autoscaling/v1', 'HorizontalPodAutoscaler');
   const v2 = kindNamed('autoscaling/v2', 'HorizontalPodAutoscaler');
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(metricSpec, { minLength: 1, maxLength: 4 }),
       fc.option(rules, { nil: undefined }),
@@ -149,9 +149,9 @@ test('an autoscaling/v2 HorizontalPodAutoscaler is unchanged by a round trip thr
   );
 });
 
-test('converting a v1 HorizontalPodAutoscaler drops malformed autoscaling.alpha annotations instead of failing', (t) => {
+test('converting a v1 HorizontalPodAutoscaler drops malformed autoscaling.alpha annotations instead of failing', async (t) => {
   const v1 = kindNamed('autoscaling/v1', 'HorizontalPodAutoscaler');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.string(), fc.json()), (text) => {
       const key = 'autoscaling.alpha.kubernetes.io/';
       const annotations = Object.fromEntries(

@@ -314,8 +314,8 @@ const texts = (set: FieldSet): string[] =>
     .map((one) => JSON.stringify(one))
     .toSorted();
 
-test('FieldSet union, intersection and difference agree with plain sets, and FieldsV1 round-trips', (t) => {
-  fc.assert(
+test('FieldSet union, intersection and difference agree with plain sets, and FieldsV1 round-trips', async (t) => {
+  await fc.assert(
     fc.property(paths, paths, (left, right) => {
       const a = setOf(left);
       const b = setOf(right);
@@ -379,8 +379,8 @@ function model(
   }
 }
 
-test('any sequence of forced applies and updates gives the same data and ownership as the reference model', (t) => {
-  fc.assert(
+test('any sequence of forced applies and updates gives the same data and ownership as the reference model', async (t) => {
+  await fc.assert(
     fc.property(acts, (series) => {
       const state = { data: new Map<string, string>(), owned: new Map<string, Set<string>>() };
       let live: KubeObject | undefined;

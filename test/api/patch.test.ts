@@ -335,8 +335,8 @@ const podSpec = (isPatch: boolean) =>
     { requiredKeys: [] },
   );
 
-test('strategic merge agrees with RFC 7386 over lists keyed by their merge key', (t) => {
-  fc.assert(
+test('strategic merge agrees with RFC 7386 over lists keyed by their merge key', async (t) => {
+  await fc.assert(
     fc.property(podSpec(false), podSpec(true), (target, patch) => {
       const got = keyed(plain(applyStrategicMerge(target, patch, POD_SPEC)));
       t.deepEqual(got, plain(applyMergePatch(keyed(target), keyed(patch))));
@@ -345,8 +345,8 @@ test('strategic merge agrees with RFC 7386 over lists keyed by their merge key',
   );
 });
 
-test('random patches of all three types are applied or refused with an ApiError', (t) => {
-  fc.assert(
+test('random patches of all three types are applied or refused with an ApiError', async (t) => {
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.jsonValue(), fc.jsonValue(), (target, patch, item) => {
       const attempts = [
         () => applyJsonPatch(target, patch),

@@ -22,8 +22,8 @@ for (const kind of BUILT_IN_KINDS) {
     });
     continue;
   }
-  test(`a protobuf round trip loses no field of ${apiVersion} ${kind.kind}`, (t) => {
-    fc.assert(
+  test(`a protobuf round trip loses no field of ${apiVersion} ${kind.kind}`, async (t) => {
+    await fc.assert(
       fc.property(arbitraryObject(kind.typeName), (random) => {
         const given = { ...random, apiVersion, kind: kind.kind };
         const { object } = decodeObject(given, kind.typeName, { fieldValidation: 'Strict' });

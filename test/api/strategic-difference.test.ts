@@ -39,10 +39,10 @@ function ordered(value: unknown): unknown {
   return entries.map(([key, member]) => [key, ordered(member)]);
 }
 
-test('applying computeStrategicMergePatch(a, b) to a gives b, for any two objects', (t) => {
+test('applying computeStrategicMergePatch(a, b) to a gives b, for any two objects', async (t) => {
   for (const type of [DEPLOYMENT, 'io.k8s.api.core.v1.Secret', 'io.k8s.api.batch.v1.CronJob']) {
     const pairs = fc.tuple(arbitraryObject(type, 6), arbitraryObject(type, 6));
-    fc.assert(
+    await fc.assert(
       fc.property(pairs, ([from, to]) => {
         const patch = computeStrategicMergePatch(from, to, type);
         const made = patch === undefined ? from : applyStrategicMerge(from, patch, type);

@@ -353,8 +353,8 @@ for (const [what, apiVersion, kind, fields, want] of rows) {
     t.like(row(apiVersion, kind, { ...fields }), want));
 }
 
-test('a Table row has one cell per column, for any object of any kind', (t) => {
-  fc.assert(
+test('a Table row has one cell per column, for any object of any kind', async (t) => {
+  await fc.assert(
     fc.property(
       fc.constantFrom(...BUILT_IN_KINDS).chain((kind) => fc.tuple(fc.constant(kind), arbitraryObject(kind.typeName))),
       ([kind, random]) => {

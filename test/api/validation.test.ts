@@ -115,8 +115,8 @@ test('workloads, Services, Namespaces and Secrets get their defaults', (t) => {
   t.false('stringData' in secret);
 });
 
-test('applying defaults to an object twice gives the same result as once', (t) => {
-  fc.assert(
+test('applying defaults to an object twice gives the same result as once', async (t) => {
+  await fc.assert(
     fc.property(
       fc.constantFrom(...BUILT_IN_KINDS).chain((kind) => fc.tuple(fc.constant(kind), arbitraryObject(kind.typeName))),
       ([kind, random]) => {
@@ -132,8 +132,8 @@ test('applying defaults to an object twice gives the same result as once', (t) =
   );
 });
 
-test('validating a random object returns a list of causes and never throws', (t) => {
-  fc.assert(
+test('validating a random object returns a list of causes and never throws', async (t) => {
+  await fc.assert(
     fc.property(
       fc
         .constantFrom(...BUILT_IN_KINDS)

@@ -70,10 +70,10 @@ test('parseQuantity rejects invalid text with QUANTITY_SYNTAX', (t) => {
   }
 });
 
-test('quantities add and compare across formats, and the canonical text parses to the same value', (t) => {
+test('quantities add and compare across formats, and the canonical text parses to the same value', async (t) => {
   t.is(formatQuantity(addQuantity(parseQuantity('1Gi'), parseQuantity('512Mi'))), '1536Mi');
   t.true(compareQuantity(parseQuantity('1Gi'), parseQuantity('1G')) > 0);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer(), fc.constantFrom('', 'm', 'k', 'M', 'Ki', 'Mi', 'Gi', 'e3', 'n'), (number, suffix) => {
       const quantity = parseQuantity(`${number}${suffix}`);
       t.is(parseQuantity(formatQuantity(quantity)).nano, quantity.nano);
@@ -218,8 +218,8 @@ test('resolvePercent rounds a percentage up or down as requested', (t) => {
   t.is(resolvePercent('x', 10, 'up'), undefined);
 });
 
-test('deepCopy returns an equal value, and deepEqual is symmetric and ignores prototypes', (t) => {
-  fc.assert(
+test('deepCopy returns an equal value, and deepEqual is symmetric and ignores prototypes', async (t) => {
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.jsonValue(), (a, b) => {
       t.true(deepEqual(deepCopy(a), a));
       t.is(deepEqual(a, b), deepEqual(b, a));

@@ -5,7 +5,7 @@ import { parseStrictJson } from '#src/base/strict-json.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-test('every int64 survives a JSON round trip exactly, at any position in the document', (t) => {
+test('every int64 survives a JSON round trip exactly, at any position in the document', async (t) => {
   const integers = fc
     .bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n })
     .map((value) => parseExactInteger(String(value)));
@@ -19,7 +19,7 @@ test('every int64 survives a JSON round trip exactly, at any position in the doc
       fc.dictionary(fc.stringMatching(/^[a-z0-9]{1,20}$/), tie('any')),
     ),
   })).any;
-  fc.assert(
+  await fc.assert(
     fc.property(values, (value) => {
       const text = JSON.stringify(value);
       t.is(JSON.stringify(parseExactJson(bytes(text))), text);

@@ -72,11 +72,11 @@ test('RE2 runs patterns with catastrophic backtracking in linear time, and rejec
   t.is(tryCompileRegexp('(a{1000}){1000}'), undefined);
 });
 
-test("RE2 agrees with JavaScript's RegExp on patterns that both support", (t) => {
+test("RE2 agrees with JavaScript's RegExp on patterns that both support", async (t) => {
   const atom = fc.constantFrom('a', 'b', '.', '[ab]', '[^a]', '(?:ab|a)', '(?:b|ba)', '\\w');
   const piece = fc.tuple(atom, fc.constantFrom('', '*', '+', '?', '*?', '{1,2}')).map((parts) => parts.join(''));
   const pattern = fc.array(piece, { minLength: 1, maxLength: 4 }).map((parts) => parts.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(pattern, fc.stringMatching(/^[abc]{0,8}$/), (source, text) => {
       const ours = compileRegexp(source).find(text);
       const theirs = new RegExp(source, 'u').exec(text);

@@ -21,9 +21,9 @@ const steps = fc.array(
 );
 const intervals = fc.integer({ min: 0, max: CLOCK_TRUSTED_AFTER_MS / MINUTE_MS }).map((minutes) => minutes * MINUTE_MS);
 
-test('expiryCutoffMs never expires a stored time before it is really that old, however the clock jumps', (t) => {
+test('expiryCutoffMs never expires a stored time before it is really that old, however the clock jumps', async (t) => {
   let expiredCount = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(steps, intervals, (all, keptMs) => {
       const { clock, move, jump } = byHand();
       const read = watchClockJumps(clock);
@@ -55,8 +55,8 @@ test('expiryCutoffMs trusts a long age only after the clock has been steady for 
   t.is(expiryCutoffMs(keptMs, read()), -Infinity);
 });
 
-test('msUntilPeriodicWorkDue never waits longer than the interval plus the allowed clock skew, for any stored time', (t) => {
-  t.notThrows(() =>
+test('msUntilPeriodicWorkDue never waits longer than the interval plus the allowed clock skew, for any stored time', async (t) => {
+  await t.notThrowsAsync(
     fc.assert(
       fc.property(fc.integer(), fc.integer(), intervals, (atMs, nowMs, intervalMs) => {
         const waitMs = msUntilPeriodicWorkDue(atMs, intervalMs, nowMs);

@@ -7,8 +7,8 @@ import { JSON_DEPTH_MAX, parseStrictJson } from '#src/base/strict-json.ts';
 const bytes = (text: string) => new TextEncoder().encode(text);
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 
-test('parseStrictJson returns the same value as JSON.parse', (t) => {
-  fc.assert(
+test('parseStrictJson returns the same value as JSON.parse', async (t) => {
+  await fc.assert(
     fc.property(fc.json(), (text) => {
       fc.pre(!/[1-9]\d{15}/.test(text)); // The two parsers differ on purpose for integers above 2^53.
       const expected = JSON.parse(text) as unknown;
@@ -20,8 +20,8 @@ test('parseStrictJson returns the same value as JSON.parse', (t) => {
   );
 });
 
-test('parseStrictJson parses random text or throws a KontikiError, and rejects everything that JSON.parse rejects', (t) => {
-  fc.assert(
+test('parseStrictJson parses random text or throws a KontikiError, and rejects everything that JSON.parse rejects', async (t) => {
+  await fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(...'{}[]":,0123e.-+ntrfalsu\\ \n\t\u0001é'.split('')) }), (text) => {
       let parsed = true;
       try {

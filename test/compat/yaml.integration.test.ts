@@ -37,8 +37,8 @@ function readHere(text: string): Reading {
   }
 }
 
-test('generated documents with anchors, merges and tags are read as sigs.k8s.io/yaml reads them', (t) => {
-  const texts = fc.sample(yamlText, runs(40_000)).toSorted((a, b) => a.length - b.length);
+test('generated documents with anchors, merges and tags are read as sigs.k8s.io/yaml reads them', async (t) => {
+  const texts = (await fc.sample(yamlText, { numRuns: runs(40_000) })).toSorted((a, b) => a.length - b.length);
   const theirs = readInGo(texts);
   const differences = texts
     .map((text, index) => ({ text, ours: readHere(text), theirs: theirs[index] }))

@@ -12,7 +12,7 @@ import {
 import type { KubeObject } from '#src/api/object.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
 import type { Client } from '#src/client/client.ts';
-import fc, { describeFailure } from '#test/support/fast-check.ts';
+import fc from '#test/support/fast-check.ts';
 import { app, bench, type Bench, first, PODS } from './bench.ts';
 
 const POLICIES: RestartPolicy[] = ['Always', 'OnFailure', 'Never'];
@@ -143,38 +143,39 @@ test('a deleted Pod with no running container reaches a terminal phase, whatever
     crashMs: fc.option(fc.constantFrom(0, 10, 25, 600)),
   });
   let count = 0;
-  const run = await fc.check(
-    fc.asyncProperty(story, async ({ restartPolicy, init, main, lifeMs, crashMs }) => {
-      const name = `p${(count += 1)}`;
-      const spec: PodSpec = {
-        restartPolicy,
-        nodeName: 'n1',
-        terminationGracePeriodSeconds: 2,
-        initContainers: init.map(([image, isSidecar], at) => ({
-          name: `i${at}`,
-          image,
-          ...(isSidecar && { restartPolicy: 'Always' }),
-        })),
-        containers: main.map((image, at) => ({ name: `c${at}`, image })),
-      };
-      const metadata = { name, finalizers: ['example.com/keep'] };
-      await b.run(b.admin.create(PODS, { apiVersion: 'v1', kind: 'Pod', metadata, spec }, { namespace: 'default' }));
-      await b.pass(lifeMs);
-      await b.remove(undefined, name);
-      if (crashMs !== null) {
-        await b.pass(crashMs);
-        b.crash();
-        b.boot();
-      }
-      await b.pass(15_000);
-      const { phase, containerStatuses = [] } = (await b.pod(name)).status ?? {};
-      const isDone = containerStatuses.every(({ state }) => state?.terminated?.exitCode === 0);
-      await patch(b, { metadata: { finalizers: null } }, name);
-      return b.running().length === 0 && phase === (isDone ? 'Succeeded' : 'Failed');
-    }),
-    { numRuns: 40 },
+  await t.notThrowsAsync(
+    fc.assert(
+      fc.property(story, async ({ restartPolicy, init, main, lifeMs, crashMs }) => {
+        const name = `p${(count += 1)}`;
+        const spec: PodSpec = {
+          restartPolicy,
+          nodeName: 'n1',
+          terminationGracePeriodSeconds: 2,
+          initContainers: init.map(([image, isSidecar], at) => ({
+            name: `i${at}`,
+            image,
+            ...(isSidecar && { restartPolicy: 'Always' }),
+          })),
+          containers: main.map((image, at) => ({ name: `c${at}`, image })),
+        };
+        const metadata = { name, finalizers: ['example.com/keep'] };
+        await b.run(b.admin.create(PODS, { apiVersion: 'v1', kind: 'Pod', metadata, spec }, { namespace: 'default' }));
+        await b.pass(lifeMs);
+        await b.remove(undefined, name);
+        if (crashMs !== null) {
+          await b.pass(crashMs);
+          b.crash();
+          b.boot();
+        }
+        await b.pass(15_000);
+        const { phase, containerStatuses = [] } = (await b.pod(name)).status ?? {};
+        const isDone = containerStatuses.every(({ state }) => state?.terminated?.exitCode === 0);
+        await patch(b, { metadata: { finalizers: null } }, name);
+        return b.running().length === 0 && phase === (isDone ? 'Succeeded' : 'Failed');
+      }),
+      { numRuns: 40 },
+    ),
   );
-  t.false(run.failed, describeFailure(run));
 });
 
 test('a deleted Pod with a finalizer keeps its exit codes while the watch of its node lags', async (t) => {

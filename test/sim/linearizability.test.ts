@@ -120,11 +120,11 @@ const input: fc.Arbitrary<RegisterInput> = fc.oneof(
   fc.record({ type: fc.constant('delete' as const), outcome }),
 );
 
-test('checkLinearizable agrees with a brute-force checker on random histories', (t) => {
+test('checkLinearizable agrees with a brute-force checker on random histories', async (t) => {
   let good = 0;
   let bad = 0;
   const history = fc.array(fc.record({ input, from: fc.nat(40), length: fc.nat(12) }), { maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(history, (drawn) => {
       // Give every invocation and completion a distinct timestamp.
       const operations = drawn.map(({ input: one, from, length }, i): Op => {

@@ -1,6 +1,5 @@
 /** Configures fast-check with a fixed seed, so that runs are repeatable. KONTIKI_PROPERTY_SEED selects another seed. */
-import { inspect } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isLong, suiteSeed } from '#test/sim/seeds.ts';
 
 fc.configureGlobal({ seed: suiteSeed });
@@ -10,9 +9,5 @@ fc.configureGlobal({ seed: suiteSeed });
  * run.
  */
 export const runs = (count: number): number => (isLong ? count : Math.ceil(count / 8));
-
-/** The message for `t.false(run.failed, …)` after `fc.check`: the seed, the smallest counterexample and its error. */
-export const describeFailure = <T>(run: fc.RunDetails<T>): string =>
-  `${fc.defaultReportMessage(run)}\n${inspect(run.errorInstance)}`;
 
 export default fc;

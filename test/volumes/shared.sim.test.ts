@@ -4,7 +4,7 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import fc, { describeFailure } from '#test/support/fast-check.ts';
+import fc from '#test/support/fast-check.ts';
 import { ErrnoError } from '#src/base/ports/home-file-system.ts';
 import { LOCK_RECLAIM_GRACE_MS } from '#src/volumes/shared/home-grace.ts';
 import { FILE_SERVER_SESSION_TIMEOUT_MS, SharedVolumeFileServer } from '#src/volumes/shared/home.ts';
@@ -45,52 +45,53 @@ const step = fc.record({
   length: fc.nat(BYTES),
 });
 
-test('fcntl range locks behave like a model in which every byte has its own lock', (t) => {
-  const run = fc.check(
-    fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-      /** The model: for each byte, its lock holders and whether each holds it exclusively. */
-      const model = Array.from({ length: BYTES }, () => new Map<string, boolean>());
-      const waiting = new Map<string, SharedFileLock>();
-      const give = ({ client, owner, start, end, isExclusive }: SharedFileLock): void => {
-        for (let at = start; at <= Math.min(end, BYTES - 1); at += 1) model[at]!.set(client + owner, isExclusive);
-      };
-      const isFree = ({ client, owner, start, end, isExclusive }: SharedFileLock): boolean =>
-        model
-          .slice(start, Math.min(end, BYTES - 1) + 1)
-          .every((byte) => [...byte].every(([who, isAlone]) => who === client + owner || !(isAlone || isExclusive)));
-      const locks = new FileLockTable((ticket) => {
-        const wish = waiting.get(ticket)!;
-        if (!isFree(wish)) throw new Error(`${ticket} has got what somebody else has`);
-        waiting.delete(ticket);
-        give(wish);
-      });
-      steps.forEach(({ what, client, owner, isExclusive, start, length }, index) => {
-        const end = start + length >= BYTES - 1 ? LOCK_END_OF_FILE : start + length;
-        const lock: SharedFileLock = { client, owner, file: 1n, kind: 'fcntl', isExclusive, start, end, pid: 7 };
-        const take = (): void => {
-          const mayHave = isFree(lock);
-          if (mayHave) give(lock);
-          if (locks.take(lock) !== mayHave) throw new Error(`step ${index} is ${mayHave ? 'refused' : 'allowed'}`);
+test('fcntl range locks behave like a model in which every byte has its own lock', async (t) => {
+  await t.notThrowsAsync(
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
+        /** The model: for each byte, its lock holders and whether each holds it exclusively. */
+        const model = Array.from({ length: BYTES }, () => new Map<string, boolean>());
+        const waiting = new Map<string, SharedFileLock>();
+        const give = ({ client, owner, start, end, isExclusive }: SharedFileLock): void => {
+          for (let at = start; at <= Math.min(end, BYTES - 1); at += 1) model[at]!.set(client + owner, isExclusive);
         };
-        if (what === 'take') take();
-        else if (what === 'wait' && !isFree(lock)) {
-          waiting.set(String(index), lock);
-          if (locks.wait(String(index), lock) === 'deadlock') waiting.delete(String(index));
-        } else if (what === 'free') {
-          for (let at = start; at <= Math.min(end, BYTES - 1); at += 1) model[at]!.delete(client + owner);
-          locks.free(lock);
-        } else if (what === 'forget') {
-          for (const [ticket, wish] of waiting) if (wish.client === client) waiting.delete(ticket);
-          for (const byte of model) for (const who of byte.keys()) if (who.startsWith(client)) byte.delete(who);
-          locks.forget(client);
-        }
-        for (const wish of waiting.values())
-          if (isFree(wish)) throw new Error(`after step ${index} somebody waits for what is free`);
-      });
-    }),
-    { seed: 46, numRuns: 500 },
+        const isFree = ({ client, owner, start, end, isExclusive }: SharedFileLock): boolean =>
+          model
+            .slice(start, Math.min(end, BYTES - 1) + 1)
+            .every((byte) => [...byte].every(([who, isAlone]) => who === client + owner || !(isAlone || isExclusive)));
+        const locks = new FileLockTable((ticket) => {
+          const wish = waiting.get(ticket)!;
+          if (!isFree(wish)) throw new Error(`${ticket} has got what somebody else has`);
+          waiting.delete(ticket);
+          give(wish);
+        });
+        steps.forEach(({ what, client, owner, isExclusive, start, length }, index) => {
+          const end = start + length >= BYTES - 1 ? LOCK_END_OF_FILE : start + length;
+          const lock: SharedFileLock = { client, owner, file: 1n, kind: 'fcntl', isExclusive, start, end, pid: 7 };
+          const take = (): void => {
+            const mayHave = isFree(lock);
+            if (mayHave) give(lock);
+            if (locks.take(lock) !== mayHave) throw new Error(`step ${index} is ${mayHave ? 'refused' : 'allowed'}`);
+          };
+          if (what === 'take') take();
+          else if (what === 'wait' && !isFree(lock)) {
+            waiting.set(String(index), lock);
+            if (locks.wait(String(index), lock) === 'deadlock') waiting.delete(String(index));
+          } else if (what === 'free') {
+            for (let at = start; at <= Math.min(end, BYTES - 1); at += 1) model[at]!.delete(client + owner);
+            locks.free(lock);
+          } else if (what === 'forget') {
+            for (const [ticket, wish] of waiting) if (wish.client === client) waiting.delete(ticket);
+            for (const byte of model) for (const who of byte.keys()) if (who.startsWith(client)) byte.delete(who);
+            locks.forget(client);
+          }
+          for (const wish of waiting.values())
+            if (isFree(wish)) throw new Error(`after step ${index} somebody waits for what is free`);
+        });
+      }),
+      { seed: 46, numRuns: 500 },
+    ),
   );
-  t.false(run.failed, describeFailure(run));
 });
 
 test('FileLockTable reports a deadlock to a circular waiter, and releases a flock before its holder waits for another', (t) => {

@@ -71,16 +71,14 @@ export function formatStarterManifest({
     containers: [container],
   };
   const service = { selector: { app: APP }, ports: [{ port }] };
-  return (
-    [
-      { kind: 'PersistentVolumeClaim', metadata: { name: 'data' }, spec: claim },
-      { kind: 'Pod', metadata, spec: pod },
-      ...(port === undefined ? [] : [{ kind: 'Service', metadata, spec: service }]),
-    ]
-      // Kubernetes reads YAML 1.1, in which a bare `yes` is no text.
-      .map((object) => stringify({ apiVersion: 'v1', ...object }, { ...UNFOLDED, version: '1.1' }))
-      .join('---\n')
-  );
+  return [
+    { kind: 'PersistentVolumeClaim', metadata: { name: 'data' }, spec: claim },
+    { kind: 'Pod', metadata, spec: pod },
+    ...(port === undefined ? [] : [{ kind: 'Service', metadata, spec: service }]),
+  ]
+    // Kubernetes reads YAML 1.1, in which a bare `yes` is no text.
+    .map((object) => stringify({ apiVersion: 'v1', ...object }, { ...UNFOLDED, version: '1.1' }))
+    .join('---\n');
 }
 
 /** The copy is renamed when it is durable, so that no cut leaves half of it for the program to be blamed for. */

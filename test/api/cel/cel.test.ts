@@ -326,8 +326,8 @@ test('the CEL authorizer receives the verb, resource and namespace of the expres
   t.is(evaluate("authorizer.group('').resource('pods').namespace('b').check('get').allowed()"), false);
 });
 
-test('JSON values are unchanged by a round trip through CEL values', (t) => {
-  fc.assert(
+test('JSON values are unchanged by a round trip through CEL values', async (t) => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const plain = JSON.parse(JSON.stringify(value).replaceAll('-0', '0')) as unknown;
       t.deepEqual(JSON.parse(JSON.stringify(celToJson(celFromJson(plain)))), plain);
@@ -335,7 +335,7 @@ test('JSON values are unchanged by a round trip through CEL values', (t) => {
   );
 });
 
-test('compiling and evaluating random CEL text never throws', (t) => {
+test('compiling and evaluating random CEL text never throws', async (t) => {
   const words = fc.constantFrom(
     'x',
     '1',
@@ -362,7 +362,7 @@ test('compiling and evaluating random CEL text never throws', (t) => {
     'u',
     '`',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(
         fc.string(),

@@ -157,8 +157,8 @@ function joinedFrames(frames: Iterable<SpdyFrame>): unknown[] {
   return joined;
 }
 
-test('SPDY: SpdyFrameReader returns the same frames however the bytes are split', (t) => {
-  fc.assert(
+test('SPDY: SpdyFrameReader returns the same frames however the bytes are split', async (t) => {
+  await fc.assert(
     fc.property(fc.array(anyFrame, { maxLength: 10 }), fc.array(fc.integer({ min: 1, max: 40 })), (frames, cuts) => {
       const wire = Buffer.concat(frames.map(encodeSpdyFrame));
       const whole = joinedFrames(new SpdyFrameReader().push(wire));
@@ -371,7 +371,7 @@ for (const [what, sent, message] of broken) {
   });
 }
 
-test('SPDY: random bytes either close the connection with a protocol error or are ignored', (t) => {
+test('SPDY: random bytes either close the connection with a protocol error or are ignored', async (t) => {
   const isKnown = (reason: string): boolean => /^malformed SPDY|^compressed headers are broken/.test(reason);
   const valid = encodeSpdyFrame({
     type: 'synStream',
@@ -385,7 +385,7 @@ test('SPDY: random bytes either close the connection with a protocol error or ar
   const changed = fc
     .tuple(fc.nat(valid.length - 1), fc.integer({ min: 0, max: 255 }))
     .map(([at, byte]) => valid.map((old, i) => (i === at ? byte : old)));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.oneof(fc.uint8Array({ maxLength: 200 }), control, changed), { maxLength: 12 }),
       (chunks) => {

@@ -30,7 +30,7 @@ for (const [name, configurations] of [
   ['majority', simple],
   ['joint', joint],
 ] as const) {
-  test(`${name} configuration: quorumIndex returns the highest index that a quorum has`, (t) => {
+  test(`${name} configuration: quorumIndex returns the highest index that a quorum has`, async (t) => {
     const property = fc.property(configurations, matches, (configuration, match) => {
       const matchOf = (id: NodeId): number => match[ids.indexOf(id)] ?? 0;
       let slow = 0;
@@ -38,10 +38,10 @@ for (const [name, configurations] of [
         if (quorumWithin(configuration, (id) => matchOf(id) >= index)) slow = index;
       return quorumIndex(configuration, matchOf) === slow;
     });
-    t.notThrows(() => fc.assert(property, { numRuns: runs(500) }));
+    await t.notThrowsAsync(fc.assert(property, { numRuns: runs(500) }));
   });
 
-  test(`${name} configuration: a vote is won with a quorum, and lost when the remaining voters cannot form one`, (t) => {
+  test(`${name} configuration: a vote is won with a quorum, and lost when the remaining voters cannot form one`, async (t) => {
     const property = fc.property(configurations, answers, (configuration, answer) => {
       const said = (id: NodeId, what: number): boolean => answer[ids.indexOf(id)] === what;
       const won = hasQuorum(configuration, (id) => said(id, 1));
@@ -52,11 +52,11 @@ for (const [name, configurations] of [
         !(won && lost)
       );
     });
-    t.notThrows(() => fc.assert(property, { numRuns: runs(500) }));
+    await t.notThrowsAsync(fc.assert(property, { numRuns: runs(500) }));
   });
 }
 
-test('a configuration change keeps the old voters, or enters a joint configuration whose outgoing quorums intersect every earlier quorum', (t) => {
+test('a configuration change keeps the old voters, or enters a joint configuration whose outgoing quorums intersect every earlier quorum', async (t) => {
   const wanted = fc.record({
     type: fc.constantFrom('addLearner', 'promote', 'demote', 'remove', 'setAddress'),
     id: fc.constantFrom(...ids),
@@ -77,5 +77,5 @@ test('a configuration change keeps the old voters, or enters a joint configurati
     const overlaps = sameVoters ? meets(before.voters, next.voters) : meets(before.voters, next.votersOutgoing);
     return overlaps && next.voters.length > 0 && !next.voters.some((id) => next.learners.includes(id));
   });
-  t.notThrows(() => fc.assert(property, { numRuns: runs(500) }));
+  await t.notThrowsAsync(fc.assert(property, { numRuns: runs(500) }));
 });

@@ -50,10 +50,10 @@ const succeeds = (act: () => unknown): boolean => {
   }
 };
 
-test('property: a corrupted proposal batch passes validation exactly when every replica can decode it', (t) => {
+test('property: a corrupted proposal batch passes validation exactly when every replica can decode it', async (t) => {
   const change = fc.record({ at: fc.nat(), to: fc.nat(255) });
   let broken = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(transactions, fc.array(change, { maxLength: 3 }), fc.nat(3), (list, changes, cut) => {
       const bytes = encodeTransactionBatchItem({ session: 's', sequence: 7, transactions: list });
       for (const { at, to } of changes) bytes[at % bytes.length] = to;
@@ -74,8 +74,8 @@ test('property: a corrupted proposal batch passes validation exactly when every 
   t.true(broken > runs(2000), `${broken} were broken`);
 });
 
-test('property: every decodable command can be applied, and the resulting state survives a snapshot round trip', (t) => {
-  fc.assert(
+test('property: every decodable command can be applied, and the resulting state survives a snapshot round trip', async (t) => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(transactions, fc.nat(2000)), { minLength: 1, maxLength: 12 }), (batches) => {
       const store = createStore();
       const entry = (data: Uint8Array): unknown => store.apply({ index: store.appliedIndex + 1, term: 1, data });

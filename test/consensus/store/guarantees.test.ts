@@ -163,7 +163,7 @@ async function watched(
 
 test('watches are ordered, unique, atomic, reliable, resumable and bookmarkable through compaction, install and failover', async (t) => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 40 }), async (steps) => {
       t.deepEqual(await watched(steps), []);
     }),
     { numRuns: runs(200) },

@@ -124,7 +124,7 @@ function wrong(
 test('property: a watch gets every event once, in order and in whole transactions, whether from entries or snapshots', async (t) => {
   const met = { waiting: 0, expired: 0 };
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
       const pair = new Pair();
       for (const one of steps) {
         if ('write' in one) await pair.write(one.write, one.times * 100);

@@ -410,10 +410,10 @@ test('one event object serves all watches of overlapping ranges', async (t) => {
   t.true(got.every((events) => events === undefined || events[0] === got[0]![0]));
 });
 
-test('property: WatchRangeIndex finds exactly the ranges that contain a key, as ranges are added and removed', (t) => {
+test('property: WatchRangeIndex finds exactly the ranges that contain a key, as ranges are added and removed', async (t) => {
   const letter = fc.constantFrom('', 'a', 'b', 'c', 'd', 'e', 'f');
   const range = fc.record({ from: letter, to: letter, stays: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(range, { maxLength: 12 }), (ranges) => {
       const index = new WatchRangeIndex<(typeof ranges)[number]>();
       for (const one of ranges) index.add(one);
@@ -552,7 +552,7 @@ function compare(subject: Subject, model: StoreModel): string[] {
 
 test('property: the store matches the model, snapshots equal replay, and watches miss and repeat no event', async (t) => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
       let subject = new Subject();
       const replica = new Subject();
       const model = new StoreModel();

@@ -78,7 +78,7 @@ function listening(kind: Kind): { receive: (frame: Uint8Array) => void; closed: 
 }
 
 for (const kind of ['peer', 'bulk'] as const) {
-  test(`property: no frame received on a ${kind} link causes an exception`, (t) => {
+  test(`property: no frame received on a ${kind} link causes an exception`, async (t) => {
     let ended = 0;
     const frame = fc
       .tuple(kind === 'peer' ? fc.array(message, { maxLength: 3 }) : message, fc.array(change, { maxLength: 2 }))
@@ -87,7 +87,7 @@ for (const kind of ['peer', 'bulk'] as const) {
         for (const { at, to } of changes) bytes[at % bytes.length] = to;
         return bytes;
       });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(frame, { maxLength: 6 }), (frames) => {
         const { receive, closed } = listening(kind);
         receive(new Uint8Array(encodeWireFrame(kind === 'peer' ? [['h', hello]] : ['h', hello])));

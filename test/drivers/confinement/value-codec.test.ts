@@ -1,14 +1,14 @@
 /** Tests the encoding of companions' messages. */
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeValue, encodeValue, MESSAGE_VALUES_MAX } from '#src/drivers/confinement/value-codec.ts';
 
 const copyOf = (value: unknown): unknown => decodeValue(encodeValue(value));
 
-test('a value of JSON is decoded as JSON.parse reads it', (t) => {
+test('a value of JSON is decoded as JSON.parse reads it', async (t) => {
   const isKept = (text: string): boolean => isDeepStrictEqual(copyOf(JSON.parse(text)), JSON.parse(text));
-  t.notThrows(() => fc.assert(fc.property(fc.json(), isKept), { seed: 1, numRuns: 300 }));
+  await t.notThrowsAsync(fc.assert(fc.property(fc.json(), isKept), { seed: 1, numRuns: 300 }));
   t.true(isKept('{"__proto__":{"type":"löǥ 🛶"}}'));
 });
 

@@ -8,9 +8,9 @@ for (const format of [
 ]) {
   test(`output frames with ${format.headBytes}-byte headers are parsed correctly however the bytes are split into chunks`, async (t) => {
     const frame = fc.record({ isError: fc.boolean(), text: fc.uint8Array({ maxLength: 20 }) });
-    const judged = fc.asyncProperty(
+    const judged = fc.property(
       fc.array(frame, { maxLength: 8 }),
-      fc.infiniteStream(fc.integer({ min: 1, max: 9 })),
+      fc.iterator(fc.integer({ min: 1, max: 9 }), { minLength: Infinity }),
       async (frames, cuts) => {
         const whole = Buffer.concat(
           frames.flatMap(({ isError, text }) => {
@@ -23,7 +23,7 @@ for (const format of [
         const parse = createOutputFrameParser(format);
         const seen = { stdout: [] as number[], stderr: [] as number[] };
         for (let at = 0; at < whole.length;) {
-          const { value: length } = cuts.next();
+          const length = cuts.next().value!;
           await parse(whole.subarray(at, at + length), (chunk, stream) => void seen[stream].push(...chunk));
           at += length;
         }

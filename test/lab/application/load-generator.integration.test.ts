@@ -62,12 +62,13 @@ needs('hey', findProgram('hey') !== undefined, { serial: true })(
         const step = count++ % 10;
         setTimeout(() => response.writeHead(step === 3 ? 500 : 200).end(), step < 8 ? 400 : 1200);
       });
+    const [theirs, ours] = [await serveSteps(), await serveSteps()];
     // Both run at once, so that the machine's load is the same for them.
     const [{ stdout }, { sent }] = await Promise.all([
-      promisify(execFile)('hey', ['-n', '200', '-c', '20', `http://127.0.0.1:${await serveSteps()}/`], {
+      promisify(execFile)('hey', ['-n', '200', '-c', '20', `http://127.0.0.1:${theirs}/`], {
         env: { PATH: process.env['PATH'] },
       }),
-      visit(t, { port: await serveSteps(), count: 200, fields: 'rate: 35, timeout: 30s' }),
+      visit(t, { port: ours, count: 200, fields: 'rate: 35, timeout: 30s' }),
     ]);
     t.is(sent.filter(({ isOk }) => !isOk).length, Number(/\[500\]\s+(\d+)/.exec(stdout)?.[1]));
     const { latencyMs } = costOfVisits(

@@ -119,8 +119,8 @@ function follow(ledger: RoutingTableChangeTracker, held: KeyedRoutingTable): voi
   applyRoutingEntryChanges(held.clientTrusts, change.clientTrusts);
 }
 
-test('adding, changing and deleting Ingresses one by one gives the same table and reports as building from all at once', (t) => {
-  fc.assert(
+test('adding, changing and deleting Ingresses one by one gives the same table and reports as building from all at once', async (t) => {
+  await fc.assert(
     fc.property(fc.array(ingresses, { maxLength: 12 }), (steps) => {
       const ledger = new RoutingTableChangeTracker();
       const referred = { service: services, slices, secret };
@@ -155,7 +155,7 @@ test('adding, changing and deleting Ingresses one by one gives the same table an
   );
 });
 
-test('adding, changing and deleting Gateway routes one by one gives the same table as building from all at once', (t) => {
+test('adding, changing and deleting Gateway routes one by one gives the same table as building from all at once', async (t) => {
   const steps = fc.record({
     name: fc.constantFrom('a', 'b', 'c'),
     host: fc.constantFrom('x.example', '*.example'),
@@ -165,7 +165,7 @@ test('adding, changing and deleting Gateway routes one by one gives the same tab
   });
   const all = [service('one'), service('two', { pods: [2, 3] })];
   const gateways = [gateway('gate')];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(steps, { maxLength: 10 }), (taken) => {
       const table = buildGatewayRoutingTable(factsOf({ gateways, services: all }));
       const now = new Map<string, ReturnType<typeof httpRoute>>();

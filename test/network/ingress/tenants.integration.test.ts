@@ -10,7 +10,7 @@ import { buildGatewayRoutingTable } from '#src/network/ingress/gateway/table.ts'
 import { flattenRoutingTable } from '#src/network/ingress/parts.ts';
 import { mergeRoutingTables } from '#src/network/ingress/route.ts';
 import { buildRoutingTable } from '#src/network/ingress/table.ts';
-import fc, { describeFailure, runs } from '#test/support/fast-check.ts';
+import fc, { runs } from '#test/support/fast-check.ts';
 import { factsOf, gateway, httpRoute, service, tcpRoute, tlsRoute, udpRoute } from '#test/support/gateways.ts';
 import {
   certificate,
@@ -242,7 +242,7 @@ async function checkSite(
   wanted: Record<string, string>,
 ) {
   const { serve, visit } = await sharedProxy(t);
-  const property = fc.asyncProperty(tenants, async (tenant) => {
+  const property = fc.property(tenants, async (tenant) => {
     await serve(shop, tenant);
     const long = `?${'a'.repeat(2000)}`;
     await Promise.all([visit(`http://tenant.test/${long}`), visit(`https://tenant.test/${long}`)]);
@@ -257,8 +257,7 @@ async function checkSite(
         throw new Error(`${url} gives ${seen}, not ${answer}`);
     }
   });
-  const run = await fc.check(property, { numRuns: runs(320) });
-  t.false(run.failed, describeFailure(run).slice(0, 4000));
+  await t.notThrowsAsync(fc.assert(property, { numRuns: runs(320) }));
 }
 
 test.serial(

@@ -84,7 +84,7 @@ for (const kind of BUILT_IN_KINDS.filter((one) => one.verbs.includes('create')))
   test(`${kind.apiVersion} ${kind.kind}: no random request body causes status 500`, async (t) => {
     const f = await fixture();
     const url = collectionOf(kind);
-    for (const [seed, sent] of fc.sample(bodiesOf(kind), { numRuns: BODIES_PER_KIND, seed: 7 }).entries()) {
+    for (const [seed, sent] of (await fc.sample(bodiesOf(kind), { numRuns: BODIES_PER_KIND, seed: 7 })).entries()) {
       const asked: FakeRequest[] = [
         { method: 'POST', url, ...sent },
         { method: 'PUT', url: `${url}/x`, ...sent },
@@ -494,8 +494,8 @@ test('the protobuf form of OpenAPI v2 has the same paths and definitions as the 
     t.true(definitions.has(name), name);
 });
 
-test('hashOf changes when any bit of its input changes', (t) => {
-  fc.assert(
+test('hashOf changes when any bit of its input changes', async (t) => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 40 }), fc.nat(), fc.nat(7), (bytes, at, bit) => {
       const other = bytes.slice();
       const index = at % bytes.length;

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { request as httpsRequest } from 'node:https';
 import { deflateRawSync, deflateSync, gunzipSync, gzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
-import fc, { describeFailure } from '#test/support/fast-check.ts';
+import fc from '#test/support/fast-check.ts';
 import { HtmlLinkRewriter, type ProxiedPageAddress, rewriteProxiedLink } from '#src/server/apiserver/proxy-links.ts';
 import { twoNodes } from '#test/support/two-nodes.ts';
 
@@ -56,28 +56,30 @@ function through(page: Buffer, cuts: number[]): string {
 test('HtmlLinkRewriter changes only the HTML attributes that hold links', (t) =>
   t.is(through(Buffer.from(PAGE), []), REWRITTEN));
 
-test('HtmlLinkRewriter gives the same output however the page is split into chunks', (t) => {
+test('HtmlLinkRewriter gives the same output however the page is split into chunks', async (t) => {
   const page = Buffer.from(PAGE);
   const cuts = fc.array(fc.nat(page.length), { maxLength: 40 });
-  const run = fc.check(
-    fc.property(cuts, (at) => through(page, at) === REWRITTEN),
-    { seed: 7, numRuns: 300 },
+  await t.notThrowsAsync(
+    fc.assert(
+      fc.property(cuts, (at) => through(page, at) === REWRITTEN),
+      { seed: 7, numRuns: 300 },
+    ),
   );
-  t.false(run.failed, describeFailure(run));
 });
 
-test('HtmlLinkRewriter passes bytes that are not HTML through unchanged', (t) => {
+test('HtmlLinkRewriter passes bytes that are not HTML through unchanged', async (t) => {
   const junk = fc
     .uint8Array({ maxLength: 300 })
     .map((bytes) => Buffer.from(bytes.map((byte) => (byte % 3 === 0 ? 0x3c : byte))));
-  const run = fc.check(
-    fc.property(junk, (bytes) => {
-      const links = new HtmlLinkRewriter({ hosts: [], prefix: '' });
-      return Buffer.concat([...links.push(bytes), links.end()]).equals(bytes);
-    }),
-    { seed: 7, numRuns: 300 },
+  await t.notThrowsAsync(
+    fc.assert(
+      fc.property(junk, (bytes) => {
+        const links = new HtmlLinkRewriter({ hosts: [], prefix: '' });
+        return Buffer.concat([...links.push(bytes), links.end()]).equals(bytes);
+      }),
+      { seed: 7, numRuns: 300 },
+    ),
   );
-  t.false(run.failed, describeFailure(run));
 });
 
 async function web(

@@ -103,7 +103,7 @@ const stored = BUILT_IN_KINDS.filter(
 for (const kind of stored) {
   test(`${kind.apiVersion} ${kind.kind}: GET, LIST, WATCH, Table and metadata responses from stored bytes equal the decoded object`, async (t) => {
     const f = await serverFixture();
-    const samples = fc.sample(arbitraryObject(kind.typeName), { numRuns: OBJECTS, seed: 4 });
+    const samples = await fc.sample(arbitraryObject(kind.typeName), { numRuns: OBJECTS, seed: 4 });
     const revision = f.replica.store.revision;
     for (const [at, random] of samples.entries()) put(f, kind, `sample-${at}`, random);
     const slow = allShown(f, kind);
@@ -174,8 +174,8 @@ for (const [name, example] of Object.entries(KIND_EXAMPLES)) {
   });
 }
 
-test('scanStoredLabels finds the labels whatever other fields the metadata has', (t) => {
-  fc.assert(
+test('scanStoredLabels finds the labels whatever other fields the metadata has', async (t) => {
+  await fc.assert(
     fc.property(
       fc.dictionary(fc.string(), fc.jsonValue(), { maxKeys: 4 }),
       fc.option(fc.dictionary(fc.string(), fc.string()), { nil: undefined }),

@@ -256,7 +256,7 @@ test('garbage on one SPDY connection closes it and does not affect other connect
   const { data } = pairOf(good, echo, '0');
   await data.write(bytes('before'));
   t.is(new TextDecoder().decode(await data.read()), 'before');
-  const junk = fc.sample(fc.uint8Array({ minLength: 20, maxLength: 400 }), 20);
+  const junk = await fc.sample(fc.uint8Array({ minLength: 20, maxLength: 400 }), { numRuns: 20 });
   for (const chunk of junk) {
     const bad = await opened(nodes, `${POD}/portforward`, 'portforward.k8s.io');
     const gone = new Promise<void>((resolve) => bad.socket.once('close', () => resolve()));

@@ -111,8 +111,8 @@ const { tree } = fc.letrec((tie) => ({
   ),
 }));
 
-test('the output of jsonValueToYaml parses back to the same value under YAML 1.1 and 1.2', (t) => {
-  fc.assert(
+test('the output of jsonValueToYaml parses back to the same value under YAML 1.1 and 1.2', async (t) => {
+  await fc.assert(
     fc.property(tree, (value) => {
       const plain = JSON.parse(JSON.stringify(value)) as unknown;
       const written = jsonValueToYaml(plain);

@@ -45,8 +45,8 @@ const fieldsOf = (kind: ApiKind): string[] => [
 ];
 
 for (const kind of BUILT_IN_KINDS.filter((one) => one.verbs.includes('list') && isServedAsStored(one))) {
-  test(`${kind.apiVersion} ${kind.kind}: a field selector on stored bytes matches the same objects as on decoded ones`, (t) => {
-    const objects = fc.sample(arbitraryObject(kind.typeName), { numRuns: 12, seed: 11 });
+  test(`${kind.apiVersion} ${kind.kind}: a field selector on stored bytes matches the same objects as on decoded ones`, async (t) => {
+    const objects = await fc.sample(arbitraryObject(kind.typeName), { numRuns: 12, seed: 11 });
     const meta = (object: Json): Json => ({ ...(object['metadata'] as Json | undefined), name: 'a', namespace: 'b' });
     const values = objects.map((object) =>
       stored(
@@ -72,7 +72,7 @@ for (const kind of BUILT_IN_KINDS.filter((one) => one.verbs.includes('list') && 
   });
 }
 
-test('a field selector with several terms gives the same result on stored bytes as on the decoded object, for any content', (t) => {
+test('a field selector with several terms gives the same result on stored bytes as on the decoded object, for any content', async (t) => {
   const name = fc.constantFrom('a', 'b', 'status', 'phase', 'metadata');
   const leaf = fc.constantFrom<unknown>(
     'x',
@@ -113,7 +113,7 @@ test('a field selector with several terms gives the same result on stored bytes 
     '["x"]',
   );
   const term = fc.record({ path, equal: fc.boolean(), value: text });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(name, tree), fc.array(term, { minLength: 1, maxLength: 3 }), (object, terms) => {
       const metadata = object['metadata'];
       const isMeta = typeof metadata === 'object' && metadata !== null && !Array.isArray(metadata);

@@ -65,7 +65,7 @@ async function replay(known: Record<string, KubeObject>, watch: ObjectWatch): Pr
 
 test('a list plus a watch from its revision equals a later list, for every selector', async (t) => {
   await fc.assert(
-    fc.asyncProperty(fc.array(op, { maxLength: 8 }), fc.array(op, { maxLength: 12 }), async (before, after) => {
+    fc.property(fc.array(op, { maxLength: 8 }), fc.array(op, { maxLength: 12 }), async (before, after) => {
       const f = objectsFixture();
       for (const one of before) await f.run(perform(f, one));
       const started = await f.run(
@@ -97,7 +97,7 @@ test('a list plus a watch from its revision equals a later list, for every selec
 
 test('pages of any size, read during concurrent writes, add up to the list at their first revision', async (t) => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(op, { maxLength: 10 }),
       fc.array(op, { maxLength: 6 }),
       fc.integer({ min: 1, max: 4 }),

@@ -7,7 +7,7 @@ import {
   type SeriesSampleRange,
 } from '#src/telemetry/series/block.ts';
 import { DamagedSeriesBlockError } from '#src/telemetry/series/bytes.ts';
-import fc, { describeFailure } from '#test/support/fast-check.ts';
+import fc from '#test/support/fast-check.ts';
 
 const numbers = fc.oneof(
   fc.integer(),
@@ -27,35 +27,36 @@ const partsOf = (columns: readonly Float64Array[], distanceMs: number): SeriesSa
   return columns.map((values, at) => ({ id: at * 300 + 1, times, values, from: 0, to: values.length }));
 };
 
-test('readBlock returns the samples that encodeSeriesBlock has encoded', (t) => {
-  const run = fc.check(
-    fc.property(
-      fc.array(column, { minLength: 1, maxLength: 8 }),
-      fc.integer({ min: 3, max: 1e9 }),
-      (columns, distanceMs) => {
-        const parts = partsOf(columns, distanceMs);
-        const found = readSeriesBlock(encodeSeriesBlock(parts));
-        for (const [at, { id, times, values, to }] of parts.entries()) {
-          const stored = found[at];
-          // The encoding does not keep the sign of negative zero.
-          if (
-            stored === undefined ||
-            stored.id !== id ||
-            !decodeSeriesValues(stored).every((value, index) => Object.is(value + 0, (values[index] ?? 0) + 0))
-          )
-            return false;
-          if (!stored.times.every((time, index) => time === times[index]) || stored.times.length !== to) return false;
-        }
-        return found.length === parts.length;
-      },
+test('readBlock returns the samples that encodeSeriesBlock has encoded', async (t) => {
+  await t.notThrowsAsync(
+    fc.assert(
+      fc.property(
+        fc.array(column, { minLength: 1, maxLength: 8 }),
+        fc.integer({ min: 3, max: 1e9 }),
+        (columns, distanceMs) => {
+          const parts = partsOf(columns, distanceMs);
+          const found = readSeriesBlock(encodeSeriesBlock(parts));
+          for (const [at, { id, times, values, to }] of parts.entries()) {
+            const stored = found[at];
+            // The encoding does not keep the sign of negative zero.
+            if (
+              stored === undefined ||
+              stored.id !== id ||
+              !decodeSeriesValues(stored).every((value, index) => Object.is(value + 0, (values[index] ?? 0) + 0))
+            )
+              return false;
+            if (!stored.times.every((time, index) => time === times[index]) || stored.times.length !== to) return false;
+          }
+          return found.length === parts.length;
+        },
+      ),
     ),
   );
-  t.false(run.failed, describeFailure(run));
 });
 
-test('readBlock either rejects or decodes a damaged block, at no higher cost than an intact one', (t) => {
+test('readBlock either rejects or decodes a damaged block, at no higher cost than an intact one', async (t) => {
   const block = encodeSeriesBlock(partsOf([Float64Array.from([1, 2, 3]), Float64Array.from([0.1, 1 / 3, 7])], 15_000));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.nat(block.length - 1), fc.nat(255)), { minLength: 1, maxLength: 4 }),
       fc.nat(block.length),

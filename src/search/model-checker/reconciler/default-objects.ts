@@ -11,15 +11,13 @@ export async function listDefaultObjects(story: ActorStory, ports: ReconcilerPor
   if (story.reconciler === undefined) return [];
   const own = manifestsOfStory(story);
   const shipped = await ports?.readDefaultObjects?.(['StorageClass', 'IngressClass', 'PriorityClass', 'ClusterRole']);
-  return (
-    [...(shipped ?? []), ...wellKnownServices({ serviceCidr: '10.96.0.0/16', apiServerPort: 6443 })]
-      .filter(({ metadata }) => !/^(?:system|kontiki):(?!aggregate-)/.test(metadata?.name ?? ''))
-      .filter(({ kind, metadata }) => !own.some((one) => one.kind === kind && one.metadata?.name === metadata?.name))
-      // The newest default class wins, and here all have the same age.
-      .map((one) =>
-        isDefaultStorageClass(one) && own.some(isDefaultStorageClass)
-          ? { ...one, metadata: { ...one.metadata, annotations: {} } }
-          : one,
-      )
-  );
+  return [...(shipped ?? []), ...wellKnownServices({ serviceCidr: '10.96.0.0/16', apiServerPort: 6443 })]
+    .filter(({ metadata }) => !/^(?:system|kontiki):(?!aggregate-)/.test(metadata?.name ?? ''))
+    .filter(({ kind, metadata }) => !own.some((one) => one.kind === kind && one.metadata?.name === metadata?.name))
+    // The newest default class wins, and here all have the same age.
+    .map((one) =>
+      isDefaultStorageClass(one) && own.some(isDefaultStorageClass)
+        ? { ...one, metadata: { ...one.metadata, annotations: {} } }
+        : one,
+    );
 }

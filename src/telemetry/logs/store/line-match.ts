@@ -100,12 +100,10 @@ export function compileTimeLimitedRegexp(pattern: string): (lines: readonly stri
 export function requiredRegexpLiterals(pattern: string): string {
   const source = pattern.replace(/^\(\?i\)/, '');
   if (/[|()]/.test(source)) return '';
-  return (
-    source
-      .replace(/\[(?:\\.|[^\]\\])*\]/g, '\u0080')
-      // Escape sequences are not literal text, and neither are the digits of an escape such as \x41.
-      .replace(/\\(?:[xuck]\S*|.)/g, '\u0080')
-      .replace(/.(?:[?*]|\{[^}]*\})/g, '\u0080')
-      .replace(/[.^$+]/g, '\u0080')
-  );
+  return source
+    .replace(/\[(?:\\.|[^\]\\])*\]/g, '\u0080')
+    // Escape sequences are not literal text, and neither are the digits of an escape such as \x41.
+    .replace(/\\(?:[xuck]\S*|.)/g, '\u0080')
+    .replace(/.(?:[?*]|\{[^}]*\})/g, '\u0080')
+    .replace(/[.^$+]/g, '\u0080');
 }

@@ -4,7 +4,7 @@ import { BlockFile } from '#src/lab/real/application/crash-states/block-file.ts'
 import { CrashRecord, type DiskImage } from '#src/lab/application/crash-states/record.ts';
 import { findCrashStates, sampleCrashStates } from '#src/lab/application/crash-states/states.ts';
 import { createPrng } from '#src/sim/random.ts';
-import fc, { describeFailure, runs } from '#test/support/fast-check.ts';
+import fc, { runs } from '#test/support/fast-check.ts';
 
 type Step = { type: 'write'; disk: number; block: number } | { type: 'flush'; disk: number } | { type: 'acknowledged' };
 
@@ -52,7 +52,7 @@ test('the cuts at the flushes of two disks give exactly the states of cuts at an
   const store = new BlockFile();
   t.teardown(() => store.close());
   const ids = Array.from({ length: 14 }, (_, at) => store.put(new Uint8Array(4096).fill(at + 1)));
-  const property = fc.asyncProperty(fc.array(STEP, { maxLength: ids.length, size: 'max' }), async (steps) => {
+  const property = fc.property(fc.array(STEP, { maxLength: ids.length, size: 'max' }), async (steps) => {
     const record = recordOf(steps, ids);
     const search = await findCrashStates(record, { store, prng: createPrng(1), pause: () => Promise.resolve() });
     const found = [...search.states.values()].map(({ cut, kept }) => ({
@@ -63,8 +63,7 @@ test('the cuts at the flushes of two disks give exactly the states of cuts at an
     if (search.drawnCuts > 0) return found.every(({ key, count }) => count <= (all.get(key) ?? -1));
     return found.length === all.size && found.every(({ key, count }) => all.get(key) === count);
   });
-  const run = await fc.check(property, { numRuns: runs(1600) });
-  t.false(run.failed, describeFailure(run));
+  await t.notThrowsAsync(fc.assert(property, { numRuns: runs(1600) }));
 });
 
 test("an answer counts as given during a sync also if the other client's sync has sent no block yet", (t) => {

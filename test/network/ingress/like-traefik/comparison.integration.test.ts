@@ -282,7 +282,7 @@ for (const [title, { flags, tag = '3.7', service = [] }] of Object.entries(SETUP
     async (t) => {
       t.timeout(1_200_000);
       const parts = await startPods(t);
-      const worlds = generateWorlds(runs(128), parts);
+      const worlds = await generateWorlds(runs(128), parts);
       const [ingressClass = objectOf('', '', '')] = k3sTraefik();
       const cluster = await startCluster({
         nodes: 0,

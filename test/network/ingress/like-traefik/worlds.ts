@@ -146,8 +146,8 @@ export interface WorldParts {
 
 export const hostOf = (label: string, namespace: string): string => `${label}.${namespace}.test`;
 
-export function generateWorlds(count: number, parts: WorldParts): World[] {
-  const all = fc.sample(fc.array(site, { minLength: 1, maxLength: SITES_MAX }), { numRuns: count, unbiased: true });
+export async function generateWorlds(count: number, parts: WorldParts): Promise<World[]> {
+  const all = await fc.sample(fc.noBias(fc.array(site, { minLength: 1, maxLength: SITES_MAX })), { numRuns: count });
   const holes = REFUSALS.map((oddity): SiteShape[] => [LOGIN, { ...LOGIN, path: '/api', middlewares: [], oddity }]);
   const logins = Object.values(LOGIN_CHAINS)
     .flat()

@@ -1,7 +1,7 @@
 /** curl judges the cluster's visits: on generated sites behind the real proxy, both make the same requests, and end alike. */
 import { execFile, spawnSync } from 'node:child_process';
 import type { ServerResponse } from 'node:http';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { VisitResult } from '#src/network/ingress/visits/visits.ts';
 import { HOST, pod, poolOf, proxyLab, routeOf } from '#test/support/ingress-proxy.ts';
 import { needs } from '#test/support/needs.ts';
@@ -79,7 +79,7 @@ function fetchWithCurl(port: number): Promise<{ status: number; flaw: string | u
 needs('curl', spawnSync('curl', ['--version']).status === 0)(
   'a visit and curl end alike on 80 generated sites',
   async (t) => {
-    const all = fc.sample(sites, { seed: 1, numRuns: 80 });
+    const all = await fc.sample(sites, { seed: 1, numRuns: 80 });
     let site = all[0]!;
     const seen: string[] = [];
     const port = await pod(t, ({ url = '', headers }, response) => {

@@ -72,7 +72,7 @@ test('an unusable protection, path, Secret or filter never turns a refused reque
   t.timeout(300_000);
   let closings = 0;
   await fc.assert(
-    fc.asyncProperty(worlds, async (world) => {
+    fc.property(worlds, async (world) => {
       const whole = await servedBy(tableOf(world, false));
       const damaged = await servedBy(tableOf(world, true));
       if (damaged.size < whole.size) closings += 1;

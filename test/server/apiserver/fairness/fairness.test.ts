@@ -365,7 +365,7 @@ test("administrators' requests are admitted whatever a stored FlowSchema or prio
       }),
     ),
   });
-  const judged = fc.asyncProperty(schema, level, async (schemaSpec, levelSpec) => {
+  const judged = fc.property(schema, level, async (schemaSpec, levelSpec) => {
     const at = lab(15);
     at.fairness.configure(
       toFlowControlConfiguration(

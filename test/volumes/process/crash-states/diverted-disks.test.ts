@@ -3,7 +3,7 @@ import type { TakenDiskEvents } from '#src/base/crash-states.ts';
 import { DivertedDisks } from '#src/volumes/process/crash-states/diverted-disks.ts';
 import { MemoryDisk } from '#src/volumes/process/crash-states/memory-disk.ts';
 import type { FuseFileRequestHandler } from '#src/volumes/process/devices/fuse.ts';
-import fc, { describeFailure, runs } from '#test/support/fast-check.ts';
+import fc, { runs } from '#test/support/fast-check.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 const BLOCK = 4096;
@@ -121,7 +121,7 @@ test('a volume process that has restarted refuses to go on, instead of serving t
   });
 });
 
-test('a disk in memory reads as a plain buffer does, after any writes and discards of sectors', (t) => {
+test('a disk in memory reads as a plain buffer does, after any writes and discards of sectors', async (t) => {
   const range = fc.record({ sector: fc.nat(40), count: fc.integer({ min: 1, max: 23 }), byte: fc.nat(3) });
   const property = fc.property(fc.array(range), range, (changes, read) => {
     const disk = new MemoryDisk();
@@ -135,8 +135,7 @@ test('a disk in memory reads as a plain buffer does, after any writes and discar
     const length = read.count * 512;
     return disk.read(at, length).equals(plain.subarray(at, at + length));
   });
-  const run = fc.check(property, { numRuns: runs(1600) });
-  t.false(run.failed, describeFailure(run));
+  await t.notThrowsAsync(fc.assert(property, { numRuns: runs(1600) }));
 });
 
 test('a trim of a petabyte touches only the blocks that hold data', (t) => {
