@@ -41,7 +41,7 @@ jobs:
         run: |
           docker run --rm --init --privileged --cgroupns=host -v /dev:/dev -v /tmp \
             -v "$PWD:/kontiki" -v "$(command -v micromamba):/usr/local/bin/micromamba:ro" -w /kontiki \
-            node:22-bookworm bash -c 'git config --global safe.directory /kontiki && bash .ci/run $0' "$STAGES"
+            node:26-bookworm bash -c 'git config --global safe.directory /kontiki && bash .ci/run $0' "$STAGES"
 
   search:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

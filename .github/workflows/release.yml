@@ -27,7 +27,7 @@ jobs:
       - name: Build
         # The image takes its libraries and tools from the build machine, so this is the Debian on which CI tests.
         run: |
-          docker run --rm --init -v "$PWD:/kontiki" -w /kontiki node:22-bookworm bash -ec \
+          docker run --rm --init -v "$PWD:/kontiki" -w /kontiki node:26-bookworm bash -ec \
             'git config --global safe.directory /kontiki; .build/install-image-tools; npm run release -- "$0" --tested' "$GITHUB_REF_NAME"
       - name: Upload
         env:

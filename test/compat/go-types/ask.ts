@@ -17,11 +17,8 @@ const EXTENSION_PACKAGES = [
 ];
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
 
-/**
- * For builds against the libraries of the Kubernetes that we serve. They need this Go, which an older one fetches as a
- * module. With the test runner's other settings, Go would compile on only one core.
- */
-export const KUBERNETES_GO_ENV = { ...process.env, GOTOOLCHAIN: 'go1.27.3', GOMAXPROCS: '', GOGC: '', GOMEMLIMIT: '' };
+/** For builds against Kubernetes' libraries. With the test runner's settings, Go would compile on only one core. */
+export const KUBERNETES_GO_ENV = { ...process.env, GOMAXPROCS: '', GOGC: '', GOMEMLIMIT: '' };
 
 /** Builds and runs ./program against the newest patch release of `version`, such as `1.37`. */
 export async function askGoTypes(version: string): Promise<GoTypes> {

@@ -1,6 +1,6 @@
 #!/bin/bash
 # images.sh DIR: builds DIR/tool and the stories' images, as DIR/images.tar in the format of 'docker save' and unpacked in DIR/images.
-# Needs Go 1.24 or later, jq, and Debian's busybox-static.
+# Needs Go 1.27 or later, jq, and Debian's busybox-static.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 mkdir -p "$1"
