@@ -62,7 +62,8 @@ needs('hey', findProgram('hey') !== undefined, { serial: true })(
         const step = count++ % 10;
         setTimeout(() => response.writeHead(step === 3 ? 500 : 200).end(), step < 8 ? 400 : 1200);
       });
-    const [theirs, ours] = [await serveSteps(), await serveSteps()];
+    const theirs = await serveSteps();
+    const ours = await serveSteps();
     // Both run at once, so that the machine's load is the same for them.
     const [{ stdout }, { sent }] = await Promise.all([
       promisify(execFile)('hey', ['-n', '200', '-c', '20', `http://127.0.0.1:${theirs}/`], {

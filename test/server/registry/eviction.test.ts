@@ -143,7 +143,7 @@ test('two concurrent evictions cannot both use the last allowed disruption', asy
       (error: unknown) => (isApiError(error) ? error.status : error),
     );
   const got = await f.run(Promise.all([at('web-0'), at('web-1')]));
-  t.deepEqual(new Set(got), new Set([429, 'evicted']));
+  t.deepEqual(got.map(String).toSorted(), ['429', 'evicted']);
 });
 
 test("evicting a Pod with several PodDisruptionBudgets fails with Kubernetes' message", async (t) => {
