@@ -30,7 +30,11 @@ interface Window {
     run: (context: object, options: object) => Promise<{ violations: { id: string; nodes: { html: string }[] }[] }>;
   };
   requestAnimationFrame: (callback: () => void) => void;
-  document: { documentElement: Box; querySelectorAll: (selector: string) => Iterable<Box & { textContent: string }> };
+  getComputedStyle: (element: Box) => { position: string };
+  document: {
+    documentElement: Box;
+    querySelectorAll: (selector: string) => Iterable<Box & { textContent: string; style: { inset: string } }>;
+  };
 }
 
 /**
@@ -88,7 +92,13 @@ export async function requireFair(t: ExecutionContext, page: Page, view: string)
     judgedMenus.add(colorScheme);
     const faults = await page.evaluate(
       async ({ values, omitted, without }) => {
-        const { axe } = globalThis as unknown as Window;
+        const { axe, document, getComputedStyle } = globalThis as unknown as Window;
+        // A sticky bar half covers whichever button is scrolled under it, and axe calls that button too small. So the
+        // bars are judged at their places in the page.
+        const bars = [...document.querySelectorAll('body *')].filter(
+          (one) => getComputedStyle(one).position === 'sticky',
+        );
+        for (const { style } of bars) style.inset = 'auto';
         const grave = axe._audit.rules.filter(
           ({ id, impact, enabled }) => enabled && id !== omitted && (impact === 'serious' || impact === 'critical'),
         );
@@ -96,6 +106,7 @@ export async function requireFair(t: ExecutionContext, page: Page, view: string)
         // Only the rules about audio and screen orientation need the style sheets to be preloaded.
         const options = { resultTypes: ['violations'], preload: false, runOnly };
         const { violations } = await axe.run({ exclude: without }, options);
+        for (const { style } of bars) style.inset = '';
         return violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html.slice(0, 200)).join(' | ')}`);
       },
       { values: rules, omitted: isSeenInTheDark && !isLong ? COLOURS : undefined, without: exclude },
