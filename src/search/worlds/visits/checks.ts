@@ -22,6 +22,8 @@ const UNSEEN_MS = 35_000;
 const LATE_MS = 60_000;
 /** A reboot, and the maintenance of a drained node, take less than this. */
 const NODE_AWAY_MS = { lost: 150_000, drained: 50 * 60_000 };
+/** A node that fails again sooner than this has not recovered, so its times of being down add up. */
+const RETURN_MS = 120_000;
 
 interface Watched {
   /** Since when requests show a failure. */
@@ -42,6 +44,8 @@ export class SimVisitChecks {
   readonly #sites: Map<SimSite, Watched>;
   /** When each node was last away for long enough to be told. */
   readonly #awayMs = new Map<string, number>();
+  /** For how long each node was last down, and until when. */
+  readonly #outages = new Map<string, { downMs: number; untilMs: number }>();
   /** The headline of each subject. */
   readonly #open = new Map<string, string>();
   readonly #texts: string[] = [];
@@ -71,8 +75,14 @@ export class SimVisitChecks {
       if (share < 1) watched.failedMs = nowMs;
       if (site.version.cannotStart) watched.flawedMs = nowMs;
     }
-    for (const { name, downSinceMs = nowMs, isCordoned } of this.#model.nodes)
-      if (nowMs - downSinceMs >= NODE_AWAY_MS[isCordoned ? 'drained' : 'lost']) this.#awayMs.set(name, nowMs);
+    for (const { name, downSinceMs, isCordoned } of this.#model.nodes) {
+      if (downSinceMs === undefined) continue;
+      const last = this.#outages.get(name);
+      const before = last !== undefined && downSinceMs - last.untilMs < RETURN_MS ? last : { downMs: 0, untilMs: 0 };
+      const downMs = before.downMs + nowMs - Math.max(downSinceMs, before.untilMs);
+      this.#outages.set(name, { downMs, untilMs: nowMs });
+      if (downMs >= NODE_AWAY_MS[isCordoned ? 'drained' : 'lost']) this.#awayMs.set(name, nowMs);
+    }
     const headlines = this.#texts.splice(0).flatMap((text) => {
       assertGuarantee(!text.includes(SIM_SITE_PASSWORD), VISIT_RULES.secret, text);
       for (const [site, watched] of this.#sites)
