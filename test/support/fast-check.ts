@@ -3,6 +3,8 @@ import * as fc from 'fast-check';
 import { isLong, suiteSeed } from '#test/sim/seeds.ts';
 
 fc.configureGlobal({ seed: suiteSeed });
+// AVA does not print the cause of an error.
+fc.installGlobalPlugin(fc.defaultReporter({ includeErrorInReport: true }));
 
 /**
  * Returns the number of runs of a property: `count` under `npm run test:long`, and an eighth of it in an ordinary test

@@ -9,7 +9,7 @@ import { createIngressRequestGate, isLocalProxyReply } from '#src/network/ingres
 import { createClientRateLimiter } from '#src/network/ingress/process/rate-limits.ts';
 import type { RoutingTable } from '#src/network/ingress/route.ts';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { OFFICE, PRIVATE_ADDRESS, tableOf, worlds } from './worlds.ts';
+import { OFFICE, PRIVATE_ADDRESS, tableOf, type World, worlds } from './worlds.ts';
 
 const compiled = new Map<string, CompiledRoutePattern>();
 const compile = (pattern: string): CompiledRoutePattern =>
@@ -68,6 +68,26 @@ async function servedBy(table: RoutingTable): Promise<Set<string>> {
   return served;
 }
 
+/**
+ * Two Ingresses with one host and path close it to everybody, and damage to one path ends their conflict. Returns the
+ * requests that each of them would serve if the other had another path, which neither was meant to refuse.
+ */
+async function servedByEachRival(world: World): Promise<Set<string>> {
+  let served: Set<string> | undefined;
+  for (const one of world.ingresses) {
+    const rivals = world.ingresses.filter(
+      (other) => other !== one && other.host === one.host && other.path === one.path,
+    );
+    if (rivals.length === 0) continue;
+    const ingresses = world.ingresses.map((other) =>
+      rivals.includes(other) ? { ...other, path: '/elsewhere' } : other,
+    );
+    const alone = await servedBy(tableOf({ ...world, ingresses }, false));
+    served = served?.intersection(alone) ?? alone;
+  }
+  return served ?? new Set();
+}
+
 test('an unusable protection, path, Secret or filter never turns a refused request into a served one', async (t) => {
   t.timeout(300_000);
   let closings = 0;
@@ -76,7 +96,7 @@ test('an unusable protection, path, Secret or filter never turns a refused reque
       const whole = await servedBy(tableOf(world, false));
       const damaged = await servedBy(tableOf(world, true));
       if (damaged.size < whole.size) closings += 1;
-      const opened = [...damaged.difference(whole)];
+      const opened = [...damaged.difference(whole).difference(await servedByEachRival(world))];
       if (opened.length > 0) throw new Error(`only with the damage, these are served: ${opened.join('; ')}`);
     }),
     { numRuns: runs(5600) },
