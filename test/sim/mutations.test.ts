@@ -20,7 +20,7 @@ const found = (violations: SimViolation[], kinds: SimViolation['kind'][]): boole
  */
 const DRAWN: [ReplicaPlantedBug, 'flaky' | 'hostile', number, SimViolation['kind'][], number][] = [
   ['lost-watch-event', 'flaky', 3, ['watch'], 1],
-  ['ack-before-sync', 'hostile', 20, ['consensus', 'lost', 'diverged'], 11],
+  ['ack-before-sync', 'hostile', 20, ['consensus', 'lost', 'diverged'], 21],
 ];
 // An ordinary test run covers the first of these bugs in command.integration.test.ts.
 for (const [mutation, profile, seedsMax, kinds, known] of isLong ? DRAWN : []) {
