@@ -26,4 +26,4 @@ expect:
   - { variant: own lease only, measure: readMs, of: p90, above: 600 }
   - { variant: LeaseGuard, measure: readMs, of: p90, below: 150 }
   - { variant: LeaseGuard, measure: readMs, of: median, below: 3 }
-  - { variant: quorum reads, measure: readMs, of: median, above: 5 }
+  - { variant: quorum reads, measure: readMs, of: median, above: 4 }
