@@ -54,6 +54,9 @@ for (const file of files)
 test.serial('a new leader of LeaseGuard answers the share of skewed reads that its authors give', async (t) => {
   t.timeout(600_000);
   const experiment = await loadExperimentFile(`${folder}published/skewed-lease-reads.yaml`);
+  const offered = experiment.world.load.readsPerSecond;
+  /** By seed: the first interval after the reads that had waited for a leader. All variants have the same election. */
+  const starts = new Map<number, number>();
   for (const [at, published] of [0.905, 0.501, 0.068].entries()) {
     const rates: number[] = [];
     for (let seed = 1; seed <= SEEDS_BY_TIER.consensus; seed += 1) {
@@ -61,10 +64,12 @@ test.serial('a new leader of LeaseGuard answers the share of skewed reads that i
         ...worldAndVariantOf(experiment, experiment.variants[at]!),
         seed,
       });
-      // From 0.9 to 1.08 s, the reads that had waited for a leader are answered, and the inherited lease still holds.
-      rates.push(...throughput!.reads.slice(75, 90));
+      // Until 1.08 s, the inherited lease holds.
+      const reads = throughput!.reads.slice(0, 90);
+      const start = starts.getOrInsertComputed(seed, () => reads.findLastIndex((rate) => rate > 5 * offered) + 1);
+      rates.push(...reads.slice(start));
     }
-    const share = arithmeticMean(rates) / experiment.world.load.readsPerSecond;
+    const share = arithmeticMean(rates) / offered;
     t.log(share);
     t.true(Math.abs(share - published) < 0.05);
   }

@@ -5,9 +5,9 @@
 #
 #   Skew                          0        1       2
 #   Reads that are answered       90.5 %   50.1 %  6.8 %
-#   Ours, with four seeds         88 %     48 %    5 %
+#   Ours, with four seeds         88 %     48 %    4 %
 #
-# Ours is the level of the figure reads-over-time from 0.9 to 1.08 s, divided by the rate of the reads.
+# Ours is the level of the figure reads-over-time from the election's backlog to 1.08 s, divided by the rate of the reads.
 name: skewed-lease-reads
 question: How much of LeaseGuard's gain is left if a few keys get most requests?
 leader: n1
