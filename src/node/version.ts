@@ -3,7 +3,7 @@ import { KUBERNETES_MINOR_VERSION, KUBERNETES_VERSION } from '#src/base/kubernet
 import type { VersionInfo } from '#src/server/apiserver/apiserver.ts';
 
 /** The version of the release, as in package.json. */
-export const KONTIKI_VERSION = '0.9.0';
+export const KONTIKI_VERSION = '0.10.0';
 /** The number of digits that git shows of a commit. */
 const SHORT_DIGITS = 7;
 

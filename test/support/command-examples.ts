@@ -471,14 +471,14 @@ n2 leads term 6 after … s
     about: 'For a supervisor such as [systemd](../install.md#with-systemd).',
     text: `
 $ kontiki server --data /var/lib/kontiki --name a --host 192.0.2.1
-06:07:31.006 INFO  node: started node=a cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.9.0
+06:07:31.006 INFO  node: started node=a cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.10.0
 …`,
   },
   agent: {
     about: '`server` does the same where the settings say `role: agent` ([agents](../operations.md#agents)).',
     text: `
 $ kontiki agent --data /var/lib/kontiki --name w --host 192.0.2.4 --join-server https://192.0.2.1:6443 --join-token-file token
-12:00:57.135 INFO  node: started node=w cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.9.0 role=agent
+12:00:57.135 INFO  node: started node=w cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.10.0 role=agent
 …`,
   },
   logs: {
@@ -560,12 +560,12 @@ no experiment runs in .kontiki-lab`,
     about: 'With `--plan` the exit code is 1 if something must be fixed first ([upgrade](../upgrade.md#upgrade)).',
     text: `
 $ kontiki upgrade --plan kontiki-linux-x64
-to 0.9.0+1f0c2aa, in this order:
+to 0.10.0+1f0c2aa, in this order:
 
     NAME   ROLE     RELEASE
-1   b      voter    0.8.0+39dceaa
-2   c      voter    0.8.0+39dceaa
-3   a      leader   0.8.0+39dceaa
+1   b      voter    0.9.0+8eae35f
+2   c      voter    0.9.0+8eae35f
+3   a      leader   0.9.0+8eae35f
 …
 $ kontiki upgrade kontiki-linux-x64
   …
@@ -628,6 +628,6 @@ default/data-db-0   64 MiB   n1           n2, n1   any node may be lost`,
     about: 'Include it in a bug report.',
     text: `
 $ kontiki version
-kontiki 0.9.0+1f0c2aa, serves Kubernetes v1.38.0+kontiki.0.9.0.1f0c2aa, command versions 1 to 3, node 26.15.1`,
+kontiki 0.10.0+1f0c2aa, serves Kubernetes v1.38.0+kontiki.0.10.0.1f0c2aa, command versions 1 to 3, node 26.15.1`,
   },
 };
