@@ -60,7 +60,7 @@ export class NodeInfo {
   isDegraded = false;
   allocatable: ResourceAmounts = {};
   readonly pods: PodInfo[] = [];
-  /** The sum of the requests of the node's Pods. */
+  /** The sum of the requests of the node's Pods. It has every resource of `allocatable`, since users' policies add to it. */
   readonly used: ResourceAmounts = {};
   /** The sum of the requests as used for scoring, with defaults for containers that have none. */
   readonly scored = { cpu: 0, memory: 0 };
@@ -103,6 +103,7 @@ export class NodeInfo {
     this.blemishes = taints.filter(({ effect }) => effect === 'PreferNoSchedule');
     this.isDegraded = isMachineDegraded(node);
     this.allocatable = nodeAllocatable(node);
+    for (const resource in this.allocatable) this.used[resource] ??= 0;
   }
 
   add(pod: PodInfo): void {

@@ -16,13 +16,14 @@ export interface PolicyNode {
   readonly node: Node;
   readonly labels: Readonly<Record<string, string>>;
   readonly allocatable: Readonly<Record<string, number>>;
-  /** The sum of the requests of the node's Pods. */
+  /** The sum of the requests of the node's Pods; 0 for a resource that the node offers and no Pod requests. */
   readonly used: Readonly<Record<string, number>>;
   readonly pods: readonly { readonly pod: Pod; readonly requests: Readonly<Record<string, number>> }[];
 }
 
 export interface PolicyPod {
   readonly pod: Pod;
+  /** Has only the resources that the Pod requests. */
   readonly requests: Readonly<Record<string, number>>;
 }
 
@@ -58,7 +59,7 @@ export interface SchedulingPolicy {
   /**
    * The names of built-in filters and scores to disable. 'scores' disables all scores, and '*' all filters and scores.
    */
-  without?: readonly string[];
+  without?: string | readonly string[];
   /**
    * Chooses one of the feasible nodes by name, replacing all scores. It receives all feasible nodes, however large the
    * cluster is.
@@ -68,6 +69,7 @@ export interface SchedulingPolicy {
 
 const MEMBERS = ['name', 'schedulerName', 'filters', 'scores', 'without', 'choose'];
 const WEIGHT_MAX = 100;
+const NAN_ADVICE = "a resource that is not requested or not offered is undefined, so write 'pod.requests.cpu ?? 0'";
 
 function wrong(where: string, value: unknown, want: string): KontikiError {
   // Suppress the rejection of this unused promise.
@@ -95,7 +97,8 @@ export function compilePolicy(exported: unknown): SchedulerProfile {
   const builtIn = new Set(
     (base?.filters ?? []).concat((base?.scores ?? []).map(({ plugin }) => plugin)).map((one) => one.name),
   );
-  const without = listOf(given['without'], 'without').map((one, at) => {
+  const dropped = typeof given['without'] === 'string' ? [given['without']] : given['without'];
+  const without = listOf(dropped, 'without').map((one, at) => {
     if (one !== '*' && one !== 'scores' && !builtIn.has(one as string))
       throw wrong(`without[${at}]`, one, `'*', 'scores' or one of ${[...builtIn].join(', ')}`);
     return one as string;
@@ -198,6 +201,7 @@ function scoreOf(value: unknown, where: string): SchedulerProfile['scores'][numb
           } catch (error) {
             throw thrown(`${where}.score`, rule.name, error);
           }
+          if (Number.isNaN(points)) throw wrong(`${where}.score(…)`, points, `a number from 0 to 100; ${NAN_ADVICE}`);
           if (typeof points !== 'number' || !(points >= 0 && points <= 100))
             throw wrong(`${where}.score(…)`, points, 'a number from 0 to 100');
           return points;

@@ -43,6 +43,11 @@ test('Pods wait for a share of a GPU, and get it in the order of their arrival',
   t.is(values['gpuAllocated'], 40);
 });
 
+test('freeNodes is the mean over time of the nodes without a Pod', (t) => {
+  // One node is in use for 30 s of the 40 until the last arrival.
+  t.is(play(read('p,1000,1,0,0,,0,30\nq,1000,1,0,0,,40,50\n')).values['freeNodes'], 1.25);
+});
+
 test('an invalid value in a workload CSV file is reported with its line and column', (t) => {
   for (const [row, message] of [
     ['p,much,1,0,0,,0,1', /^pods\.csv:2: cpu_milli is 'much'; it must be a number/],

@@ -213,8 +213,8 @@ class Cluster {
   /** The node of each Pod, and which of the node's GPUs it uses. */
   readonly #places = new Map<PodInfo, { node: GpuNode & NodeInfo; gpus: readonly number[] }>();
   readonly #nodes: (GpuNode & NodeInfo)[] = [];
-  /** The used resources and the fragmentation, each integrated over time. */
-  readonly #over = { cpu: 0, memory: 0, gpu: 0, fragments: 0, seconds: 0 };
+  /** The used resources, the fragmentation and the nodes without Pods, each integrated over time. */
+  readonly #over = { cpu: 0, memory: 0, gpu: 0, fragments: 0, freeNodes: 0, seconds: 0 };
 
   readonly #trace: EventTraceHash;
 
@@ -285,6 +285,7 @@ class Cluster {
     if (seconds <= 0) return;
     for (const resource of RESOURCES) this.#over[resource] += seconds * this.#used[resource];
     this.#over.fragments += seconds * this.#inFragments();
+    this.#over.freeNodes += seconds * this.#nodes.reduce((free, { pods }) => free + Number(pods.length === 0), 0);
     this.#over.seconds += seconds;
   }
 
@@ -298,6 +299,7 @@ class Cluster {
       cpuAllocated: part(this.#over.cpu, cpu),
       memoryAllocated: part(this.#over.memory, memory),
       unplacedPods: this.unplaced,
+      freeNodes: this.#over.freeNodes / this.#over.seconds,
     };
   }
 

@@ -44,6 +44,33 @@ test('the example scheduling policy prefers the cheap node and keeps noisy Pods 
   t.is(await l.nodeOf('r'), 'a', 'it goes when there is room by the rule of the policy');
 });
 
+const PACKING: SchedulingPolicy = {
+  name: 'packing',
+  without: 'scores',
+  scores: [
+    {
+      name: 'MostAllocated',
+      score: (pod, { used, allocatable }) => (100 * (used['cpu']! + pod.requests['cpu']!)) / allocatable['cpu']!,
+    },
+  ],
+};
+
+test('a policy reads 0 for what an empty node uses, and may name a single rule in `without`', async (t) => {
+  const l = await lab(PACKING);
+  for (const name of ['p', 'q']) await l.addPod(name, { requests: { cpu: '1' } });
+  await l.pass(1_000);
+  t.is(l.scheduler.policies()[0]?.error, undefined);
+  t.truthy(await l.nodeOf('p'));
+  t.is(await l.nodeOf('q'), await l.nodeOf('p'));
+});
+
+test('a score that is NaN for a Pod without requests is reported with its fix', async (t) => {
+  const l = await lab(PACKING);
+  await l.addPod('p');
+  await l.pass(1_000);
+  t.regex(l.scheduler.policies()[0]?.error ?? '', /is NaN; .* 'pod\.requests\.cpu \?\? 0'/);
+});
+
 test('a changed policy file takes effect without a restart, and an invalid one leaves the previous policy active', async (t) => {
   const l = await lab(always('a'));
   await l.addPod('p1');

@@ -339,7 +339,7 @@ const OF_PODS = 'replacedMs lostPods mostLostPods missingPodSeconds doubledPods'
 const OF_NODES =
   'rolloutMs unfinishedRollouts podStartMs unfinishedStarts createdPods excessPods refusedCreates freeNodes ' +
   'firstTrafficMs storedMs storedShare trafficCommits rolloutCommits missingWaterfalls';
-const OF_SCHEDULER = 'gpuAllocated gpuFragments cpuAllocated memoryAllocated waitS unplacedPods';
+const OF_SCHEDULER = 'gpuAllocated gpuFragments cpuAllocated memoryAllocated waitS unplacedPods freeNodes';
 const OF_GROUP = Object.keys(EXPERIMENT_MEASURES).filter(
   (name) =>
     !`${OF_PODS} ${OF_NODES} ${OF_SCHEDULER} busy stepMs podReadyMs fewestReadyPods mostPods burstMs unfinishedSteps queuedLinkBytes queuedDiskBytes`
