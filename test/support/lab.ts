@@ -52,6 +52,8 @@ export interface LabOptions {
    * would run an extra process.
    */
   telemetry?: true;
+  /** Gives the nodes the defaults of servers, in place of those of a local cluster. */
+  local?: false;
 }
 
 export interface Lab {
@@ -202,9 +204,9 @@ async function makeLab(options: LabOptions, turn: Pick<DataplaneLock, 'release'>
     });
   }
 
-  const { runtime, nodes = 3, times, telemetry = false } = options;
+  const { runtime, nodes = 3, times, telemetry = false, local } = options;
   const settings = join(directory, 'up.yaml');
-  writeFileSync(settings, JSON.stringify({ nodes, port, runtime, times, ...(telemetry ? {} : { telemetry }) }));
+  writeFileSync(settings, JSON.stringify({ nodes, port, runtime, times, local, ...(telemetry ? {} : { telemetry }) }));
   const upCommand = ['up', '--detach', '--nodes-in', options.nodesIn ?? 'machine', '--config', settings];
 
   const kontiki = (...args: string[]): Promise<Output> =>

@@ -76,7 +76,8 @@ test.before(async (t) => {
   buildSiteImage();
   await once(registryServer.listen(0, '127.0.0.1'), 'listening');
   registry = `127.0.0.1:${(registryServer.address() as AddressInfo).port}`;
-  lab = await createLab({ runtime: 'docker', nodes: 2 });
+  // A local cluster forgives some of the mistakes: it has a load balancer, and serves the Ingress class traefik.
+  lab = await createLab({ runtime: 'docker', nodes: 2, local: false });
   succeeded(await lab.up());
 });
 
