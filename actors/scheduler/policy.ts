@@ -69,7 +69,6 @@ export interface SchedulingPolicy {
 
 const MEMBERS = ['name', 'schedulerName', 'filters', 'scores', 'without', 'choose'];
 const WEIGHT_MAX = 100;
-const NAN_ADVICE = "a resource that is not requested or not offered is undefined, so write 'pod.requests.cpu ?? 0'";
 
 function wrong(where: string, value: unknown, want: string): KontikiError {
   // Suppress the rejection of this unused promise.
@@ -198,10 +197,10 @@ function scoreOf(value: unknown, where: string): SchedulerProfile['scores'][numb
           let points: unknown;
           try {
             points = rule.score(pod, node);
+            if (Number.isNaN(points)) points = rule.score(withZeroRequests(pod, node), node);
           } catch (error) {
             throw thrown(`${where}.score`, rule.name, error);
           }
-          if (Number.isNaN(points)) throw wrong(`${where}.score(…)`, points, `a number from 0 to 100; ${NAN_ADVICE}`);
           if (typeof points !== 'number' || !(points >= 0 && points <= 100))
             throw wrong(`${where}.score(…)`, points, 'a number from 0 to 100');
           return points;
@@ -209,6 +208,15 @@ function scoreOf(value: unknown, where: string): SchedulerProfile['scores'][numb
       }),
     },
   };
+}
+
+/**
+ * Returns the Pod with a request of 0 for each resource of the node that it does not request. A score sees this only after
+ * its arithmetic on a missing request gave NaN, because a policy may have a default of its own: `requests.cpu ?? 100`.
+ */
+function withZeroRequests(pod: PolicyPod, { allocatable }: PolicyNode): PolicyPod {
+  const zeros = Object.fromEntries(Object.keys(allocatable).map((resource) => [resource, 0]));
+  return { ...pod, requests: { ...zeros, ...pod.requests } };
 }
 
 function chosen(name: string, choose: NonNullable<SchedulingPolicy['choose']>): SchedulerProfile['scores'][number] {

@@ -13,7 +13,7 @@ import { schedulePodGroup } from '#actors/scheduler/decide.ts';
 import { FeasibleNodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import type { PreemptionVictim } from '#actors/scheduler/preemption.ts';
-import { compilePolicy, type PolicyNode, type SchedulingPolicy } from '#actors/scheduler/policy.ts';
+import { compilePolicy, type PolicyNode, type PolicyPod, type SchedulingPolicy } from '#actors/scheduler/policy.ts';
 import { createEngine } from '#actors/scheduler/policy-engine.ts';
 import { buildNodeInfo, SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 import { createSimPolicyRunner } from '#src/lab/simulated/policies.ts';
@@ -64,11 +64,20 @@ test('a policy reads 0 for what an empty node uses, and may name a single rule i
   t.is(await l.nodeOf('q'), await l.nodeOf('p'));
 });
 
-test('a score that is NaN for a Pod without requests is reported with its fix', async (t) => {
+test('a score counts a missing request as 0, unless it has a default of its own', async (t) => {
   const l = await lab(PACKING);
-  await l.addPod('p');
+  await l.addPod('p', { requests: { cpu: '1' }, spec: { nodeName: 'b' } });
+  await l.addPod('without-requests');
   await l.pass(1_000);
-  t.regex(l.scheduler.policies()[0]?.error ?? '', /is NaN; .* 'pod\.requests\.cpu \?\? 0'/);
+  t.is(l.scheduler.policies()[0]?.error, undefined);
+  t.is(await l.nodeOf('without-requests'), 'b');
+
+  const seen = new Set<number>();
+  const score = ({ requests }: PolicyPod): number => (seen.add(requests['cpu'] ?? 100), 0);
+  const defaulting = await lab({ name: 'defaulting', scores: [{ name: 's', score }] });
+  await defaulting.addPod('p');
+  await defaulting.pass(1_000);
+  t.deepEqual([...seen], [100]);
 });
 
 test('a changed policy file takes effect without a restart, and an invalid one leaves the previous policy active', async (t) => {
