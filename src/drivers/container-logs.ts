@@ -15,7 +15,6 @@ import {
   lstatSync,
   mkdirSync,
   readdirSync,
-  readlinkSync,
   renameSync,
   rmdirSync,
   rmSync,
@@ -28,6 +27,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/errors.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { unrefClock } from './clock.ts';
+import { readLinkTarget } from './system/link-target.ts';
 import { ROTATED } from '#src/base/rotate-log.js';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -76,7 +76,7 @@ export function createContainerLogs(options: {
   const publish = (names: readonly string[]): void => {
     for (const name of names) {
       const at = join(hostFolder, name);
-      if (linkText(at) === join(directory, name)) continue;
+      if (readLinkTarget(at) === join(directory, name)) continue;
       rmSync(at, { force: true });
       mkdirSync(dirname(at), { recursive: true, mode: 0o755 });
       symlinkSync(join(directory, name), at);
@@ -99,7 +99,7 @@ export function createContainerLogs(options: {
         const isWanted = (name: string): boolean => wanted.files.has(name) || wanted.links.has(name);
         for (const name of before) if (!isWanted(name) && !isWanted(logOf(name))) forget(directory, name);
         for (const [name, text] of wanted.links)
-          if (linkText(join(directory, name)) !== text) {
+          if (readLinkTarget(join(directory, name)) !== text) {
             rmSync(join(directory, name), { force: true });
             symlinkSync(text, join(directory, name));
           }
@@ -143,16 +143,11 @@ const logOf = (name: string): string => (name.endsWith(ROTATED) ? name.slice(0, 
 
 const isAtOrBelow = (path: string, folder: string): boolean => path === folder || path.startsWith(`${folder}/`);
 
-/** The target of a link; undefined if there is no link. */
-function linkText(path: string): string | undefined {
-  return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(path) : undefined;
-}
-
 function giveName(path: string, name: string): void {
   const file = statSync(path, { throwIfNoEntry: false });
   const named = lstatSync(name, { throwIfNoEntry: false });
   if (file !== undefined && named?.ino === file.ino && named.dev === file.dev) return;
-  if (named?.isSymbolicLink() && readlinkSync(name) === path) return;
+  if (named?.isSymbolicLink() && readLinkTarget(name) === path) return;
   // Skip a missing log file: the engine creates it only when the container starts, and removes it with the container.
   // Without its directory and without an earlier hard link, the file may just be invisible to this process.
   if (file === undefined && (named?.isFile() || existsSync(dirname(path)))) return;
@@ -198,7 +193,7 @@ function forget(directory: string, name: string): void {
 }
 
 function removeOwnLink(path: string, text: string): void {
-  if (linkText(path) === text) rmSync(path, { force: true });
+  if (readLinkTarget(path) === text) rmSync(path, { force: true });
 }
 
 /** Removes links left by earlier runs of this node, and by nodes whose data was deleted. */
@@ -206,7 +201,7 @@ function removeDangling(hostFolder: string, directory: string): void {
   for (const folder of [PODS, CONTAINERS]) {
     const at = join(hostFolder, folder);
     for (const name of existsSync(at) ? readdirSync(at) : []) {
-      const text = linkText(join(at, name));
+      const text = readLinkTarget(join(at, name));
       const isOurs = text?.endsWith(`/${folder}/${name}`) === true;
       if (isOurs && (text.startsWith(`${directory}/`) || !existsSync(text))) rmSync(join(at, name), { force: true });
     }

@@ -96,6 +96,8 @@ export function runningNodePid(layout: ClusterFileLayout, node: string): number 
     if (text === '') return undefined;
     record = JSON.parse(text) as PidRecord;
   } catch (error) {
+    // Another command has just stopped the node, and removed the file.
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw new KontikiError(
       'CLI_PID_FILE',
       `${file} cannot be read: ${errorMessageOf(error)}; remove it if the node is not running`,

@@ -2,17 +2,14 @@
  * If a node is alone on its machine, links the standard kubelet directories to the node's own, so that host programs
  * that look for a kubelet find it. An existing directory is left alone, as it may belong to a real kubelet.
  */
-import { existsSync, lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessageOf } from '#src/base/errors.ts';
 import type { Log } from '#src/base/ports/log.ts';
+import { readLinkTarget } from '../system/link-target.ts';
 import { KUBELET_FOLDER } from './folder.ts';
 
 const SHARED = ['device-plugins', 'plugins', 'plugins_registry', 'pod-resources', 'pods'];
-
-/** The target of a link; undefined if there is no link. */
-const linkText = (path: string): string | undefined =>
-  lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(path) : undefined;
 
 export function linkKubeletDirectories(options: { directory: string; log: Log; hostFolder?: string }): void {
   const { directory, log, hostFolder = KUBELET_FOLDER } = options;
@@ -22,9 +19,9 @@ export function linkKubeletDirectories(options: { directory: string; log: Log; h
       const at = join(hostFolder, name);
       const own = join(directory, name);
       mkdirSync(own, { recursive: true, mode: 0o755 });
-      if (linkText(at) === own) continue;
+      if (readLinkTarget(at) === own) continue;
       // The link belongs to a node whose data was deleted.
-      if (linkText(at)?.endsWith(`/kubelet/${name}`) && !existsSync(at)) rmSync(at);
+      if (readLinkTarget(at)?.endsWith(`/kubelet/${name}`) && !existsSync(at)) rmSync(at, { force: true });
       if (lstatSync(at, { throwIfNoEntry: false }) !== undefined) {
         taken.push(at);
         continue;
@@ -46,5 +43,6 @@ export function linkKubeletDirectories(options: { directory: string; log: Log; h
 /** Removes the links when the node is permanently removed. */
 export function unlinkKubeletDirectories(directory: string, hostFolder = KUBELET_FOLDER): void {
   for (const name of SHARED)
-    if (linkText(join(hostFolder, name)) === join(directory, name)) rmSync(join(hostFolder, name), { force: true });
+    if (readLinkTarget(join(hostFolder, name)) === join(directory, name))
+      rmSync(join(hostFolder, name), { force: true });
 }

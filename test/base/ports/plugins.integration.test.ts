@@ -3,6 +3,7 @@ import test from 'ava';
 import { mkdirSync, mkdtempSync, readdirSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
 import { linkKubeletDirectories, unlinkKubeletDirectories } from '#src/drivers/plugins/host-links.ts';
 import { parseMountsBelow } from '#src/drivers/plugins/unmount.ts';
 import { createPlugins } from '#src/drivers/plugins/plugins.ts';
@@ -97,6 +98,29 @@ test("linkKubeletDirectories links the host's kubelet directories to the first n
   t.deepEqual(readdirSync(hostFolder), ['device-plugins', 'plugins', ...linked.slice(1)]);
   unlinkKubeletDirectories(directory, hostFolder);
   t.deepEqual(readdirSync(hostFolder), ['plugins']);
+});
+
+test("a node removes its links while another cluster's node makes and removes its own", async (t) => {
+  const hostFolder = mkdtempSync(join(tmpdir(), 'k-'));
+  const rounds = new Int32Array(new SharedArrayBuffer(4));
+  const other = new Worker(
+    `const { symlinkSync, unlinkSync } = require('node:fs');
+    const { link, rounds } = require('node:worker_threads').workerData;
+    for (;;) {
+      symlinkSync('/other/kubelet/pods', link);
+      unlinkSync(link);
+      Atomics.add(rounds, 0, 1);
+    }`,
+    { eval: true, execArgv: [], workerData: { link: join(hostFolder, 'pods'), rounds } },
+  );
+  t.teardown(async () => {
+    await other.terminate();
+    rmSync(hostFolder, { recursive: true });
+  });
+  await until(() => Atomics.load(rounds, 0) > 0);
+  t.notThrows(() => {
+    for (let call = 0; call < 20_000; call += 1) unlinkKubeletDirectories('/own/kubelet', hostFolder);
+  });
 });
 
 test('mountsBelow lists the mounts under a folder, innermost first', (t) => {
