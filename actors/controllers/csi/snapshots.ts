@@ -80,14 +80,15 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
     const colon = key.indexOf(':');
     const subject = key.slice(0, colon) as Subject;
     const [namespace, name] = splitObjectKey(key.slice(colon + 1));
+    const claim = subject === 'claim' ? claims.get(namespace, name) : undefined;
+    if (subject === 'claim' && (claim === undefined || !isHeld(claim))) return;
     const duty = { context, term };
     const otherMs = externalSnapshotterValidMs(informers, context.clock.wallMs());
     const isOurs = otherMs === 0;
     // Recheck later, to take over the work if the external snapshot-controller stops.
     if (!isOurs) loop.enqueueAfter(key, otherMs);
-    if (subject === 'claim') {
-      const claim = claims.get(namespace, name);
-      if (isOurs && claim !== undefined) await releaseClaim(duty, claim);
+    if (claim !== undefined) {
+      if (isOurs) await releaseClaim(duty, claim);
     } else if (subject === 'snapshot') {
       const snapshot = isOurs
         ? await findStoredObject<VolumeSnapshot>(client, VOLUME_SNAPSHOTS, { namespace, name })
@@ -151,7 +152,9 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
       if (isHeld(claim)) enqueue('claim', objectCacheKey(claim));
   };
   claims.onChange((type, claim) => {
-    if (isHeld(claim) && claim.metadata.deletionTimestamp !== undefined) enqueue('claim', objectCacheKey(claim));
+    // This informer may lag: the snapshot can be ready, and its claim handled, before the finalizer shows here.
+    if (isHeld(claim) && (names.has('snapshot') || claim.metadata.deletionTimestamp !== undefined))
+      enqueue('claim', objectCacheKey(claim));
     const source = claimDataSourceOf(claim);
     // A snapshot that is being deleted may have waited for this claim to get its volume.
     if (source?.kind === 'snapshot' && names.has('snapshot') && (type === 'DELETED' || isClaimBound(claim)))
@@ -166,9 +169,8 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
 const isHeld = ({ metadata }: PersistentVolumeClaim): boolean =>
   metadata.finalizers?.includes(CLAIM_SNAPSHOT_FINALIZER) === true;
 
-/** Removes the snapshot finalizer from a claim once no snapshot of it is being taken. */
+/** Removes the snapshot finalizer from a claim that has it, once no snapshot of the claim is being taken. */
 async function releaseClaim({ context, term }: VolumeSnapshotStepContext, claim: PersistentVolumeClaim): Promise<void> {
-  if (!isHeld(claim)) return;
   const { namespace = '', name = '', uid = '' } = claim.metadata;
   const { items } = await context.client.list<VolumeSnapshot>(VOLUME_SNAPSHOTS, { namespace });
   const isTaken = items.some(

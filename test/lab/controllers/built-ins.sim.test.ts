@@ -76,6 +76,11 @@ const FOUND: [string, string, RegExp][] = [
     'volume-provisioner-gives-up-on-node',
     /^missed-state MODIFIED persistentvolumeclaims/,
   ],
+  [
+    "a claim loses its snapshot's finalizer when the snapshot is ready before the claim's informer has seen that finalizer",
+    'csi-driver',
+    /^missed-state MODIFIED persistentvolumeclaims/,
+  ],
   ['a Job continues at once after its informer lists again', 'job-backoff-limit', /^missed-state MODIFIED jobs/],
   [
     'all Pods of an unresponsive node are marked at once',
