@@ -7,6 +7,9 @@
  * comes in pieces of a few milliseconds, and postponing telemetry's target check after a leader change makes no
  * difference. When three nodes share two cores, each step takes one to three milliseconds, since most of its code runs
  * for the first time in the process. That accounts for the gap to etcd.
+ *
+ * The old leader could cast its vote together with `timeoutNow`, and save one message. The gain is within the noise, and a
+ * successor that refuses or is paused would then leave the cluster without a leader for an election timeout.
  */
 import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
