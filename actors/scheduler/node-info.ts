@@ -60,7 +60,7 @@ export class NodeInfo {
   isDegraded = false;
   allocatable: ResourceAmounts = {};
   readonly pods: PodInfo[] = [];
-  /** The sum of the requests of the node's Pods. It has every resource of `allocatable`, since users' policies add to it. */
+  /** The sum of the requests of the node's Pods. An offered resource is at least 0, so that a policy can compute with it. */
   readonly used: ResourceAmounts = {};
   /** The sum of the requests as used for scoring, with defaults for containers that have none. */
   readonly scored = { cpu: 0, memory: 0 };

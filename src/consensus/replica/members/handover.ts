@@ -8,8 +8,8 @@
  * difference. When three nodes share two cores, each step takes one to three milliseconds, since most of its code runs
  * for the first time in the process. That accounts for the gap to etcd.
  *
- * The old leader could cast its vote together with `timeoutNow`, and save one message. The gain is within the noise, and a
- * successor that refuses or is paused would then leave the cluster without a leader for an election timeout.
+ * The old leader could cast its vote together with `timeoutNow`, and save one message. No significant gain was measured,
+ * and a successor that refuses or is paused would then leave the cluster without a leader for an election timeout.
  */
 import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
