@@ -30,6 +30,7 @@ import {
   type VolumeSnapshot,
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
+import { createMetrics } from '#src/base/metrics.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { explainWhyWaiting } from '#src/health/why/why.ts';
 import { definitions, FILE, fileText } from '../../../.build/generators/snapshots/definitions.ts';
@@ -46,9 +47,11 @@ async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: strin
   /** The names of the driver calls whose responses are dropped. */
   const lost = new Set<string>();
   const requests: { node: string; method: string; request: object }[] = [];
+  const metrics = createMetrics();
   const plane = await controlPlane(
     {},
     {
+      metrics,
       callDriver: async ({ node, method, request }) => {
         requests.push({ node, method, request });
         const answer = driver.answer(method, request as never);
@@ -112,6 +115,7 @@ async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: strin
     driver,
     lost,
     setReady,
+    metrics,
     requests,
     create,
     claim,
@@ -433,6 +437,25 @@ test('Kontiki leaves snapshot work to a snapshot-controller or csi-snapshotter t
   });
   await alone.pass(2_000);
   t.like(await alone.content('theirs'), { metadata: { finalizers: undefined }, status: { readyToUse: true } });
+});
+
+test('beside an external snapshot-controller, a deleted snapshot is not checked again', async (t) => {
+  const l = await lab();
+  const body = { metadata: { annotations: { 'csi.kontiki/sidecars': 'snapshot-controller' } } };
+  const definition = `volumesnapshots.${VOLUME_SNAPSHOT_API_GROUP}`;
+  await l.run(l.admin.patch(CUSTOM_RESOURCE_DEFINITIONS, definition, { type: 'merge', body }));
+  const checksInTwoMinutes = async (): Promise<number> => {
+    const adds = () => Number(/workqueue_adds_total\{name="volume-snapshots"\} (\d+)/.exec(l.metrics.text())?.[1]);
+    const before = adds();
+    await l.pass(120_000);
+    return adds() - before;
+  };
+  await l.take('s');
+  await l.pass(1_000);
+  t.true((await checksInTwoMinutes()) > 0);
+  await l.remove(VOLUME_SNAPSHOTS, 's', place);
+  await l.pass(120_000);
+  t.is(await checksInTwoMinutes(), 0);
 });
 
 test('the snapshot of a node-local volume is deleted on that node, even after the volume was deleted', async (t) => {
