@@ -7,6 +7,7 @@ import type { ExplanationSources, Suspect } from './finding.ts';
 import { findLoggedCause, type LoggedCause } from './log-causes.ts';
 import { quoteLogLine } from './problem.ts';
 import type { ExplainedObject, ExplainerObjectReader } from './read-objects.ts';
+import { LOG_LINES_SHOWN, selectShownLogLines } from './shown-lines.ts';
 import { remedyForSpec } from './spec-remedies.ts';
 import {
   describeHostVariable,
@@ -16,7 +17,6 @@ import {
 } from './variables.ts';
 import { ownText, type Wording, words } from './wording.ts';
 
-const LINES_SHOWN = 8;
 const TERMINAL_CODES = /\u001b\[[0-9;?]*[A-Za-z]|[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/g;
 
 type Reading = { look: ExplainerObjectReader; sources: ExplanationSources };
@@ -43,9 +43,9 @@ export async function explainContainerLog(
   if (sources.observe === undefined || !(await look.mayGet(place))) return {};
   // Control characters are removed, because these lines are printed on an administrator's terminal.
   const all = ((await sources.observe.pod(pod, { log })).lines ?? []).map((line) => line.replace(TERMINAL_CODES, ''));
-  const lines = all.slice(-LINES_SHOWN);
+  const lines = selectShownLogLines(all);
   // A program that still runs has outlived what it logged earlier.
-  const logged = findLoggedCause(log.isEnded ? all : lines);
+  const logged = findLoggedCause(log.isEnded ? all : all.slice(-LOG_LINES_SHOWN));
   if (logged === undefined) return { lines };
   const container = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])].find(
     (one) => one.name === log.container,
