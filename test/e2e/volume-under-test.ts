@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { closeSync, fsyncSync, openSync, readSync, writeSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { promisify } from 'node:util';
+import { errorMessageOf } from '#src/base/errors.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import type { DiskMachine, DiskMachines } from '#test/support/disk-machines.ts';
@@ -143,11 +144,26 @@ export class VolumeUnderTest {
 
   /** Waits until the volume is unused, and compares the files of the copies byte for byte. Throws if they differ. */
   async compareCopies(): Promise<void> {
-    await this.when(`${this.name} is released`, ({ writer }) => writer === undefined);
-    const [first = '', ...others] = (await this.inSync()).copies.map(({ node }) =>
-      this.fileOn(this.#machines.named(node)),
-    );
-    for (const other of others) await promisify(execFile)('cmp', [first, other]);
+    // A shared volume has no writer between two file servers, and the next one writes its journal. Each writer has a
+    // generation of its own, so a comparison counts only if the generation is the same after it.
+    const { view, differences } = await eventually(`${this.name} stays released`, DEADLINE_MS, async () => {
+      const released = await this.when(`${this.name} is released`, ({ writer }) => writer === undefined);
+      const found = await this.#differencesOf(await this.inSync());
+      const after = await this.inSync();
+      if (after.generation !== released.generation) throw new Error(`it was used again: ${JSON.stringify(after)}`);
+      return { view: after, differences: found };
+    });
+    if (differences !== '') throw new Error(`the copies of ${this.name} differ: ${differences}${JSON.stringify(view)}`);
+  }
+
+  async #differencesOf({ copies }: VolumeView): Promise<string> {
+    const [first = '', ...others] = copies.map(({ node }) => this.fileOn(this.#machines.named(node)));
+    const compare = (other: string): Promise<string> =>
+      promisify(execFile)('cmp', [first, other]).then(
+        () => '',
+        (error: unknown) => `${(error as { stdout?: string }).stdout}${errorMessageOf(error)}`,
+      );
+    return (await Promise.all(others.map(compare))).join('');
   }
 
   /** Returns the path of a file of a machine's copy. */
