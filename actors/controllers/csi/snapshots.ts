@@ -85,9 +85,8 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
     const duty = { context, term };
     const otherMs = externalSnapshotterValidMs(informers, context.clock.wallMs());
     const isOurs = otherMs === 0;
-    const exists = (claim ?? names.get(subject)?.get(namespace, name)) !== undefined;
-    // Recheck later, to take over the work if the external snapshot-controller stops.
-    if (!isOurs && exists) loop.enqueueAfter(key, otherMs);
+    // Recheck an existing object later, to take over the work if the external snapshot-controller stops.
+    if (!isOurs && (claim ?? names.get(subject)?.get(namespace, name)) !== undefined) loop.enqueueAfter(key, otherMs);
     if (claim !== undefined) {
       if (isOurs) await releaseClaim(duty, claim);
     } else if (subject === 'snapshot') {
