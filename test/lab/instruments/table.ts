@@ -154,7 +154,7 @@ export const ROWS: Row[] = [
   }),
   part('load.groups', { more: { writesPerSecond: 40 } }, GROUPS, { effect: ['writes', 50, 110] }),
   part('load.via', 'n2', GROUPS),
-  part('pods.replicas', 4, [...WHOLE, 'federation']),
+  part('pods.replicas', 4, [...WHOLE, 'federation'], { given: ROLLOUT }),
   part('pods.cpu', 5000, [...WHOLE, 'federation']),
   part('pods.quota', 3, WHOLE, { given: ROLLOUT }),
   part('pods.rollouts', 1, WHOLE, { effect: ['createdPods', 3, 3] }),
@@ -301,8 +301,8 @@ export async function assertActs(t: ExecutionContext, column: Column, row: Row):
   const { name, set, effect } = row;
   // Kontiki's Raft does not read the wall clock, so a rule looks at it instead.
   const probe = name === 'clock-jump' && !('core' in COLUMNS[column]) ? { rules: `${PROBES}#rules` } : {};
-  // A federation takes no load, and its links show only in the order of its events.
-  const own = column === 'federation' ? { ...row.given, load: undefined } : row.given;
+  // A federation takes no load and no rollouts, and its links show only in the order of its events.
+  const own = column === 'federation' ? { ...(row.given !== ROLLOUT && row.given), load: undefined } : row.given;
   // Between whole nodes a cut only holds messages back, so a member falls behind only while it is down.
   const given = column === 'nodes' && own?.['faults'] === BEHIND.faults ? { ...own, ...DOWN } : own;
   const control = await play(experimentOf(COLUMNS[column], given, probe));
