@@ -39,3 +39,10 @@ test('an earlier error does not replace the ordinary lines that came after it', 
   const requests = Array.from({ length: LOG_LINES_SHOWN }, (_, at) => `GET /${at} 200`);
   t.deepEqual(selectShownLogLines([...outputOf('node bug'), ...requests]), requests);
 });
+
+test('an earlier error is not taken for the head of a later stack trace', (t) => {
+  const requests = Array.from({ length: LOG_LINES_SHOWN }, (_, at) => `GET /${at} 200`);
+  const trace = ['shop.OutOfStock: item 7', '\tat shop.Cart.add(Cart.java:12)'];
+  const all = ['ERROR the cache is cold', ...requests, ...trace];
+  t.deepEqual(selectShownLogLines(all), all.slice(-LOG_LINES_SHOWN));
+});
