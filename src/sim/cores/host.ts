@@ -85,7 +85,7 @@ interface PendingRequest<T> {
   failed: (fault: KontikiError) => void;
 }
 type Proposal = PendingRequest<TransactionResult[]> & { command: Uint8Array };
-type Reading = PendingRequest<StoreView> & { id: number; key: string | undefined; slot: number | undefined };
+type Reading = PendingRequest<StoreView> & { ids: number[]; key: string | undefined; slot: number | undefined };
 
 export async function createConsensusCoreHost(options: ConsensusCoreHostOptions): Promise<Replica> {
   const host = new CoreHost(options, await CoreJournal.open(options));
@@ -119,7 +119,10 @@ export class CoreHost {
   /** The index of the store's last entry before the core's first command. */
   readonly #baseIndex: number;
   readonly #proposals = new Map<number, Proposal>();
+  /** The reads that wait, by the id of their first attempt. */
   readonly #readings = new Map<number, Reading>();
+  /** The same by the id of each attempt, since a core is never given an id twice. */
+  readonly #attempts = new Map<number, Reading>();
   /** The reads that this consensus core confirms for other members, each with the requesting member and its read id. */
   readonly #guests = new Map<number, { from: NodeId; id: number }>();
   #sequence = 0;
@@ -154,10 +157,7 @@ export class CoreHost {
       const own = this.#lastRead;
       if (this.#core.read(own, key)) this.#guests.set(own, { from, id });
     });
-    on(READABLE, (_from, { id, slot }: { id: number; slot: number }) => {
-      const reading = this.#readings.get(id);
-      if (reading !== undefined) reading.slot = slot;
-    });
+    on(READABLE, (_from, { id, slot }: { id: number; slot: number }) => this.#onReadable(id, slot));
   }
 
   start(): void {
@@ -212,7 +212,7 @@ export class CoreHost {
       for (const id of readable) this.#answer(id);
     }
     void this.#journal.flush((count) => this.#do(() => this.#core.written(count))).catch((error) => this.#fail(error));
-    for (const reading of this.#readings.values()) this.#finish(reading);
+    for (const [id, reading] of this.#readings) this.#finish(id, reading);
     const { leader, shown } = this.#core;
     this.shown = shown;
     if (leader !== this.leader) {
@@ -301,8 +301,8 @@ export class CoreHost {
     return new Promise((done, failed) => {
       const untilMs = this.#options.clock.monotonicMs() + deadlineMs;
       this.#lastRead += 1;
-      const id = this.#lastRead;
-      this.#readings.set(id, { id, key, slot: undefined, untilMs, askedMs: -Infinity, isOut: false, done, failed });
+      const request = { untilMs, askedMs: -Infinity, isOut: false, done, failed };
+      this.#readings.set(this.#lastRead, { ...request, ids: [], key, slot: undefined });
       this.#do(() => this.#askAgain());
     });
   }
@@ -320,16 +320,14 @@ export class CoreHost {
       proposal.isOut = true;
       proposal.askedMs = nowMs;
     }
-    for (const [id, reading] of [...this.#readings]) {
+    for (const reading of this.#readings.values()) {
       if (reading.slot !== undefined || !isDue(reading)) continue;
-      // Each attempt to read gets its own id, because a response to an earlier attempt does not confirm the new
-      // attempt.
-      this.#readings.delete(id);
       this.#lastRead += 1;
-      reading.id = this.#lastRead;
-      this.#readings.set(reading.id, reading);
-      if (leader !== undefined && leader !== self) peers.send(leader, READ, { id: reading.id, key: reading.key });
-      else if (!this.#core.read(reading.id, reading.key)) continue;
+      const id = this.#lastRead;
+      if (leader !== undefined && leader !== self) peers.send(leader, READ, { id, key: reading.key });
+      else if (!this.#core.read(id, reading.key)) continue;
+      reading.ids.push(id);
+      this.#attempts.set(id, reading);
       reading.askedMs = nowMs;
     }
   }
@@ -339,14 +337,27 @@ export class CoreHost {
     const guest = this.#guests.get(id);
     this.#guests.delete(id);
     if (guest !== undefined) this.#options.peers.send(guest.from, READABLE, { id: guest.id, slot: this.slot });
-    const reading = this.#readings.get(id);
-    if (reading !== undefined) reading.slot = this.slot;
+    this.#onReadable(id, this.slot);
   }
 
-  #finish(reading: Reading): void {
+  /**
+   * The answer to any attempt confirms a read, since each began after the read did. If only the last one counted, no read
+   * would end where a round trip takes longer than AGAIN_MS.
+   */
+  #onReadable(id: number, slot: number): void {
+    const reading = this.#attempts.get(id);
+    if (reading !== undefined) reading.slot ??= slot;
+  }
+
+  #finish(id: number, reading: Reading): void {
     if (reading.slot === undefined || reading.slot > this.slot) return;
-    this.#readings.delete(reading.id);
+    this.#forget(id, reading);
     reading.done(this.store);
+  }
+
+  #forget(id: number, { ids }: Reading): void {
+    this.#readings.delete(id);
+    for (const attempt of ids) this.#attempts.delete(attempt);
   }
 
   /** Periodically checks for a hung disk and for unanswered requests. */
@@ -355,16 +366,19 @@ export class CoreHost {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#journal.sinceMs > HUNG_MS)
       return this.#fail(new KontikiError('REPLICA_FAILED', `the disk has not answered for ${HUNG_MS} ms`, 'elsewhere'));
-    for (const requests of [this.#proposals, this.#readings] as Map<number, PendingRequest<never>>[])
-      for (const [id, { untilMs, isOut, failed }] of [...requests]) {
-        if (untilMs > nowMs) continue;
-        requests.delete(id);
-        const code = isOut ? 'REPLICA_OUTCOME_UNKNOWN' : 'REPLICA_NO_LEADER';
-        failed(new KontikiError(code, 'no core has decided it in time', 'later'));
-      }
+    for (const [id, proposal] of this.#proposals) if (failIfLate(proposal, nowMs)) this.#proposals.delete(id);
+    for (const [id, reading] of this.#readings) if (failIfLate(reading, nowMs)) this.#forget(id, reading);
     if (this.#proposals.size + this.#readings.size > 0) this.#do(() => this.#askAgain());
     this.#options.clock.after(POLL_MS, () => this.#poll());
   }
+}
+
+/** Returns true if the request has failed. */
+function failIfLate({ untilMs, isOut, failed }: PendingRequest<never>, nowMs: number): boolean {
+  if (untilMs > nowMs) return false;
+  const code = isOut ? 'REPLICA_OUTCOME_UNKNOWN' : 'REPLICA_NO_LEADER';
+  failed(new KontikiError(code, 'no core has decided it in time', 'later'));
+  return true;
 }
 
 // ── commands ────────────────────────────────────────────────────────────────────────────────────

@@ -27,3 +27,13 @@ duration: 15s`);
   t.true(run!.samples['catchUpMs']![0]! < 4000, JSON.stringify(run!.samples['catchUpMs']));
   t.true(run!.values['bytesPerWrite']! < 140_000, JSON.stringify(run!.values));
 });
+
+test.serial("a read through a core's follower is answered although the round trip outlasts a retry", async (t) => {
+  const [run] = await playTrial(`core: ./cores/paxos.ts
+leader: n1
+network: { links: [{ from: n2, to: n1, delay: 400ms }] }
+load: { writesPerSecond: 0, readsPerSecond: 10, via: n2 }
+duration: 5s`);
+  t.is(run!.ending, 'measured', run!.why.join());
+  t.true(run!.values['reads']! > 30, JSON.stringify(run!.values));
+});
