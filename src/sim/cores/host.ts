@@ -23,7 +23,10 @@ export const CONSENSUS_CORE_CHANNEL = 'raft';
 const PROPOSE = 'core/propose';
 const READ = 'core/read';
 const READABLE = 'core/readable';
-/** A command that is not decided within this time is proposed again, possibly at another member. */
+/**
+ * A request that is not answered within this time is made again, possibly at another member. The time doubles with each
+ * attempt at one leader. Otherwise the host's repetitions would fill a thin link, and count as the cost of the core.
+ */
 const AGAIN_MS = 250;
 const POLL_MS = 25;
 /**
@@ -79,11 +82,14 @@ const CHANGES = [
 interface PendingRequest<T> {
   untilMs: number;
   askedMs: number;
+  /** The number of attempts since the leader has changed. */
+  tries: number;
   /** True if the request may have reached a core, so that without a response its outcome is unknown. */
   isOut: boolean;
   done: (value: T) => void;
   failed: (fault: KontikiError) => void;
 }
+const NOT_ASKED = { askedMs: -Infinity, tries: 0 };
 type Proposal = PendingRequest<TransactionResult[]> & { command: Uint8Array };
 type Reading = PendingRequest<StoreView> & { ids: number[]; key: string | undefined; slot: number | undefined };
 
@@ -217,7 +223,7 @@ export class CoreHost {
     this.shown = shown;
     if (leader !== this.leader) {
       this.leader = leader;
-      for (const asked of [...this.#proposals.values(), ...this.#readings.values()]) asked.askedMs = -Infinity;
+      for (const asked of [...this.#proposals.values(), ...this.#readings.values()]) Object.assign(asked, NOT_ASKED);
       this.#askAgain();
     }
     this.#wake();
@@ -291,7 +297,7 @@ export class CoreHost {
     this.#options.onProposed(command);
     return new Promise((done, failed) => {
       const untilMs = this.#options.clock.monotonicMs() + deadlineMs;
-      this.#proposals.set(sequence, { command, untilMs, askedMs: -Infinity, isOut: false, done, failed });
+      this.#proposals.set(sequence, { command, untilMs, ...NOT_ASKED, isOut: false, done, failed });
       this.#do(() => this.#askAgain());
     });
   }
@@ -301,7 +307,7 @@ export class CoreHost {
     return new Promise((done, failed) => {
       const untilMs = this.#options.clock.monotonicMs() + deadlineMs;
       this.#lastRead += 1;
-      const request = { untilMs, askedMs: -Infinity, isOut: false, done, failed };
+      const request = { untilMs, ...NOT_ASKED, isOut: false, done, failed };
       this.#readings.set(this.#lastRead, { ...request, ids: [], key, slot: undefined });
       this.#do(() => this.#askAgain());
     });
@@ -311,7 +317,7 @@ export class CoreHost {
     const { clock, self, peers } = this.#options;
     const nowMs = clock.monotonicMs();
     const leader = this.#core.leader;
-    const isDue = ({ askedMs }: { askedMs: number }): boolean => nowMs - askedMs >= AGAIN_MS;
+    const isDue = ({ askedMs, tries }: typeof NOT_ASKED): boolean => nowMs - askedMs >= AGAIN_MS * 2 ** (tries - 1);
     for (const proposal of this.#proposals.values()) {
       if (!isDue(proposal)) continue;
       const isHere = leader === self || leader === undefined;
@@ -319,6 +325,7 @@ export class CoreHost {
       if (isHere && !this.#core.propose(proposal.command, keysOf(proposal.command))) continue;
       proposal.isOut = true;
       proposal.askedMs = nowMs;
+      proposal.tries += 1;
     }
     for (const reading of this.#readings.values()) {
       if (reading.slot !== undefined || !isDue(reading)) continue;
@@ -329,6 +336,7 @@ export class CoreHost {
       reading.ids.push(id);
       this.#attempts.set(id, reading);
       reading.askedMs = nowMs;
+      reading.tries += 1;
     }
   }
 

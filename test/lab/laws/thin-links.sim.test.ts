@@ -37,3 +37,16 @@ duration: 5s`);
   t.is(run!.ending, 'measured', run!.why.join());
   t.true(run!.values['reads']! > 30, JSON.stringify(run!.values));
 });
+
+test.serial('a write that waits for a slow core is proposed again at ever longer intervals', async (t) => {
+  const [near, far] = await playTrial(`core: ./cores/paxos.ts
+leader: n1
+load: { writesPerSecond: 10, readsPerSecond: 0, valueBytes: 10000, via: n2 }
+duration: 20s
+variants:
+  - { name: near }
+  - { name: far, network: { links: [{ from: n2, to: n1, delay: 1500ms }] } }`);
+  // It is proposed after 0, 250 and 750 ms, and not six or seven times.
+  const copies = far!.values['bytesPerWrite']! / near!.values['bytesPerWrite']!;
+  t.true(copies < 3.5, String(copies));
+});
