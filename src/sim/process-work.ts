@@ -24,6 +24,8 @@ export class ProcessWork {
   readonly #costs: WorkCosts;
   readonly #queues: Map<string, ProcessQueue>;
   readonly #drawRequestMs: (() => number) | undefined;
+  /** While this is false, no queue is full. */
+  isBounded = true;
 
   /** `names` are the processes whose work takes time. `drawRequestMs` replaces the fixed cost of a request. */
   constructor(world: SimWorld, costs: WorkCosts, names: readonly string[], drawRequestMs?: () => number) {
@@ -104,7 +106,7 @@ export class ProcessWork {
 
   /** The caller must then refuse a request, in the way of its tier. */
   isFull(name: string): boolean {
-    return this.#queueOf(name).requests >= (this.#costs.queueMax ?? Infinity);
+    return this.isBounded && this.#queueOf(name).requests >= (this.#costs.queueMax ?? Infinity);
   }
 
   #takeRequest(name: string, costMs: number, begin: () => void): void {

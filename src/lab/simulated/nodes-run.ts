@@ -59,12 +59,14 @@ export async function runFullNodeExperiment(
   const isChecked = run.world.story?.checked !== undefined;
   const cluster = new ExperimentCluster(isChecked ? { ...run, machine: STORY_MACHINE } : run, modules, settle);
   const checked = isChecked ? new CheckedStoryRun(cluster, run, modules.invariants) : undefined;
-  const { sim } = cluster;
+  const { sim, work } = cluster;
   let measured: Measured = { values: {}, samples: {} };
   let watched: StoryJudgement = {};
   let hasBegun = false;
   let story = undefined as MeasuredStory | undefined;
   await sim.play(async () => {
+    // A founding writes dozens of objects at once. Their retries after a refusal would last into the window, or past the setup's limit.
+    if (work !== undefined) work.isBounded = false;
     await cluster.found();
     if (cluster.moduleFaults.size > 0) return;
     const api = cluster.api();
@@ -82,6 +84,7 @@ export async function runFullNodeExperiment(
     const { imageMegabytes } = run.variant.settings;
     if (imageMegabytes !== undefined)
       cluster.chargeImages(Number(imageMegabytes), listFieldValues(plan.setup, 'image'));
+    if (work !== undefined) work.isBounded = true;
     hasBegun = true;
     if (story.failure !== undefined) return;
     measured = await measure(cluster, run, { api, workload, observer });

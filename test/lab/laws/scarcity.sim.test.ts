@@ -104,6 +104,17 @@ test.serial('in a storm every request is sent once and then for each retry, on w
   }
 });
 
+test.serial('whole nodes are founded before a short queue refuses anything', async (t) => {
+  const [run] = await playTrial(`tier: nodes
+leader: n1
+work: { request: 30ms, queue: 1 }
+load: { writesPerSecond: 40, via: n1 }
+duration: 2s`);
+  t.is(run!.ending, 'measured', run!.why.join());
+  // The clients ask for more than the member can do, so only the bound keeps its queue short.
+  t.true(run!.values['queuedRequests']! <= 1, JSON.stringify(run!.values));
+});
+
 const PLACES =
   'members: 5\nleader: n1\nplaces: { west: n1 n2, middle: n3 n4, east: n5 }\nnetwork: { betweenPlaces: 1ms }\n';
 
