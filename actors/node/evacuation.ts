@@ -11,7 +11,7 @@ import { type ControlLoop, createKeyedLoop } from '#actors/controllers/control-l
 import { BY_NODE_NAME_INDEX } from '#actors/controllers/informers.ts';
 import { failAndDeletePods } from '#actors/controllers/pod-writes.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { hasBadLink, MACHINE_DEGRADED_CONDITION } from '#src/api/machine-conditions.ts';
+import { fenceDelayMsOf, hasBadLink, MACHINE_DEGRADED_CONDITION } from '#src/api/machine-conditions.ts';
 import { controllerOf, findCondition, isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -25,13 +25,9 @@ const FENCED_OWNERS = new Set(['ReplicaSet', 'StatefulSet']);
 /** Budgets, room and copies change without an event of the Node. */
 const RETRY_MS = 2000;
 /**
- * A database that stops writes all its dirty pages, which can take minutes over a bad link. After this time its volumes are
- * fenced as on a dead machine, so that a sick one costs no more.
- */
-const ORDERLY_MS = 4000;
-/**
- * Such a Pod is killed before that. A fenced one runs on until its lease expires, and nothing that it writes meanwhile is kept,
- * so a program that ignores SIGTERM would acknowledge five seconds of files and lose them.
+ * A database that stops writes all its dirty pages, which can take minutes over a bad link. So a Pod is killed after this
+ * time, and before its volumes are fenced. A fenced one runs on until its lease expires, and nothing that it writes meanwhile
+ * is kept, so a program that ignores SIGTERM would acknowledge five seconds of files and lose them.
  */
 const GRACE_SECONDS_MAX = 3;
 
@@ -68,7 +64,7 @@ export function evacuateDegradedMachines(context: ControllerContext): ControlLoo
     if (mayFence(pod) && (pod.metadata.deletionGracePeriodSeconds ?? 0) > GRACE_SECONDS_MAX)
       return await evict(pod, node, term);
     const nowMs = clock.monotonicMs();
-    if (nowMs - evictedMs.getOrInsert(pod.metadata.uid ?? '', nowMs) < ORDERLY_MS) return;
+    if (nowMs - evictedMs.getOrInsert(pod.metadata.uid ?? '', nowMs) < fenceDelayMsOf(node)) return;
     if (!mayFence(pod) || !canFencePod(context, pod)) return;
     await fencePodVolumes(context, pod);
     await failAndDeletePods([pod], (writes) => Promise.all(writes.map((one) => write(term, one))));

@@ -48,6 +48,14 @@ export function machineDegradationOf(node: Node | undefined): MachineDegradation
 export const hasBadLink = (node: Node | undefined): boolean =>
   (machineDegradationOf(node) ?? 'SlowDisk') !== 'SlowDisk';
 
+/**
+ * Returns for how long an evicted Pod's volumes may be unmounted in order behind this node's bad link. Then they are fenced as
+ * on a dead machine, which discards what the Pod has written without a sync. A lossy link is slow all the time, so several
+ * seconds of such files wait for it, and at 20 % loss they take up to 20 s. The other links carry them at once, or never.
+ */
+export const fenceDelayMsOf = (node: Node | undefined): number =>
+  machineDegradationOf(node) === 'LossyLink' ? 25_000 : 4000;
+
 /** A condition has no field for the path's other end, so its message names it. */
 export const describeBrokenPath = (peer: string): string =>
   MACHINE_DEGRADATIONS.BrokenPath.replace('another server', peer);

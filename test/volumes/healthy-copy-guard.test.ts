@@ -11,13 +11,21 @@ function recordWith(...whole: string[]): VolumeRecord {
 }
 
 /** The writer on `a` asks every 2 s to keep only one copy. Returns when it may. */
-async function allowedAtMs({ bad = 'a', lost = '', kept = 'a', judgedMs = Infinity, carriesLarge = true }) {
+async function allowedAtMs({
+  bad = 'a',
+  lost = '',
+  kept = 'a',
+  judgedMs = Infinity,
+  carriesLarge = true,
+  fenceMs = 4000,
+}) {
   let nowMs = 0;
   const clock = { monotonicMs: () => nowMs };
   const guard = createHealthyCopyGuard({
     clock,
     isSuspect: (node) => node === bad,
     verdictAgeMs: (node) => (node === bad && nowMs >= judgedMs ? nowMs - judgedMs : undefined),
+    fenceDelayMs: () => fenceMs,
     isLost: (node) => node === lost,
     carriesLargePackets: () => Promise.resolve(carriesLarge),
   });
@@ -38,6 +46,7 @@ test('a writer with a bad link may exclude its healthy copy only after a minute'
 
 test('a writer whose Pod is still there 15 s after the verdict goes on without its healthy copy', async (t) => {
   t.is(await allowedAtMs({ judgedMs: 11_000 }), 26_000);
+  t.is(await allowedAtMs({ judgedMs: 11_000, fenceMs: 25_000 }), 48_000, 'a later fence is waited for');
 });
 
 test('a copy on a sick or lost machine is excluded at once', async (t) => {

@@ -4,7 +4,13 @@
  * Read next: src/volumes/records/controller.ts (a server's side), process-client.ts there (the process),
  * docs/volumes.md.
  */
-import { brokenPathPeerOf, hasBadLink, isMachineDegraded, machineLossOf } from '#src/api/machine-conditions.ts';
+import {
+  brokenPathPeerOf,
+  fenceDelayMsOf,
+  hasBadLink,
+  isMachineDegraded,
+  machineLossOf,
+} from '#src/api/machine-conditions.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { isClaimBound } from '#src/api/volume-binding.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
@@ -149,6 +155,7 @@ export class ServerVolumes {
           node === options.config.name && avoidsDegradedMachines(options.config) && links.isOwnLinkFailing(),
         verdictAgeMs: (node) =>
           badLinkSinceMs.has(node) ? clock.monotonicMs() - badLinkSinceMs.get(node)! : undefined,
+        fenceDelayMs: (node) => fenceDelayMsOf(objects.nodes.get(undefined, node)),
         isLost: (node) => machineLossOf(objects.nodes.get(undefined, node)) !== undefined,
         carriesLargePackets: async () =>
           options.config.movePodsEarly === false || (await reachesVoterWithLargePackets(replica.members, context.wire)),

@@ -9,8 +9,8 @@ import type { VolumeRecord } from '#src/volumes/record.ts';
 /** The copy may really have failed, so a writer that asks without a break gets its way. */
 const REFUSE_MS_MAX = 60_000;
 const BREAK_MS = 10_000;
-/** A Pod that can move is fenced within seconds of the verdict. One that is still there stays, and must not wait for nothing. */
-const MOVED_WITHIN_MS = 15_000;
+/** A Pod that can move has gone this long after its fence was due. One that is still there stays, and must not wait for nothing. */
+const MOVED_WITHIN_MS = 11_000;
 
 export function createHealthyCopyGuard(options: {
   clock: Pick<Clock, 'monotonicMs'>;
@@ -18,14 +18,16 @@ export function createHealthyCopyGuard(options: {
   isSuspect: (node: string) => boolean;
   /** Returns for how long the node has been degraded for its link; undefined if it is not. */
   verdictAgeMs: (node: string) => number | undefined;
+  /** Returns how long after the verdict the volumes of the node's evicted Pods are fenced. */
+  fenceDelayMs: (node: string) => number;
   isLost: (node: string) => boolean;
   /** Tests this server's link. The change itself is small, and would pass one that drops all of the volume's writes. */
   carriesLargePackets: () => Promise<boolean>;
 }): (before: VolumeRecord, to: VolumeRecord) => Promise<void> {
-  const { clock, isSuspect, verdictAgeMs, isLost, carriesLargePackets } = options;
+  const { clock, isSuspect, verdictAgeMs, fenceDelayMs, isLost, carriesLargePackets } = options;
   const mayLosePods = (node: string): boolean => {
     const ageMs = verdictAgeMs(node);
-    return ageMs === undefined ? isSuspect(node) : ageMs < MOVED_WITHIN_MS;
+    return ageMs === undefined ? isSuspect(node) : ageMs < fenceDelayMs(node) + MOVED_WITHIN_MS;
   };
   const refusals = new Map<string, { firstMs: number; lastMs: number }>();
   return async (before, to) => {

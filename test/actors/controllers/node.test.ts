@@ -403,37 +403,41 @@ test('a Pod of an unreachable node leaves the API only after its volume is fence
   ]);
 });
 
-test('a Pod that is slow to stop on a machine with a bad link is fenced after four seconds, and leaves only then', async (t) => {
-  const c = await cluster(['n1', 'n2', 'n3'], undefined, USUAL);
-  c.controllers.start(1);
-  const { spec } = pod('db', 'n1', { volumes: [await replicatedVolume(c, 'own')] });
-  const labels = { app: 'db' };
-  const metadata = { name: 'db', namespace: 'default' };
-  const set = { metadata, spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } } };
-  await c.run(c.admin.create(STATEFUL_SETS, set as KubeObject));
-  await c.pass(3000);
-  const name = 'db-0';
-  const uidNow = async () => (await getPod(c, name)).metadata.uid;
-  const uid = await uidNow();
-  c.kubelet.accepts = () => false;
-  const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { ...metadata, name } };
-  await c.run(c.admin.batch([{ verb: 'evict', namespace: 'default', name, eviction }]));
-  await c.pass(10_000);
-  const stored = readFileSync(new URL('../../fixtures/node-condition-flapping-link.json', import.meta.url), 'utf8');
-  const condition = { ...(JSON.parse(stored) as object), lastTransitionTime: formatTime(c.clock.wallMs()) };
-  const body = { status: { conditions: [condition] } };
-  await c.run(c.admin.patch(NODES, 'n1', { type: 'strategic', body }, { subresource: 'status' }));
-  await c.pass(3000);
-  t.deepEqual(c.driver.calls, []);
-  t.is((await getPod(c, name)).metadata.deletionGracePeriodSeconds, 3, 'its node kills it before the fence');
-  c.driver.isDown = true;
-  await c.pass(3000);
-  t.is(await uidNow(), uid);
-  c.driver.isDown = false;
-  await c.pass(5000);
-  t.like(c.driver.calls, [{ method: 'ControllerUnpublishVolume', request: { volumeId: 'own', nodeId: 'n1' } }]);
-  t.not(await uidNow(), uid);
-});
+for (const [fixture, seconds] of [
+  ['flapping-link', 4],
+  ['machine-lossy', 25],
+] as const)
+  test(`a Pod that is slow to stop is fenced after ${seconds} s, and leaves only then (${fixture})`, async (t) => {
+    const c = await cluster(['n1', 'n2', 'n3'], undefined, USUAL);
+    c.controllers.start(1);
+    const { spec } = pod('db', 'n1', { volumes: [await replicatedVolume(c, 'own')] });
+    const labels = { app: 'db' };
+    const metadata = { name: 'db', namespace: 'default' };
+    const set = { metadata, spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } } };
+    await c.run(c.admin.create(STATEFUL_SETS, set as KubeObject));
+    await c.pass(3000);
+    const name = 'db-0';
+    const uidNow = async () => (await getPod(c, name)).metadata.uid;
+    const uid = await uidNow();
+    c.kubelet.accepts = () => false;
+    const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { ...metadata, name } };
+    await c.run(c.admin.batch([{ verb: 'evict', namespace: 'default', name, eviction }]));
+    await c.pass(10_000);
+    const stored = readFileSync(new URL(`../../fixtures/node-condition-${fixture}.json`, import.meta.url), 'utf8');
+    const condition = { ...(JSON.parse(stored) as object), lastTransitionTime: formatTime(c.clock.wallMs()) };
+    const body = { status: { conditions: [condition] } };
+    await c.run(c.admin.patch(NODES, 'n1', { type: 'strategic', body }, { subresource: 'status' }));
+    await c.pass(1000 * (seconds - 1));
+    t.deepEqual(c.driver.calls, []);
+    t.is((await getPod(c, name)).metadata.deletionGracePeriodSeconds, 3, 'its node kills it before the fence');
+    c.driver.isDown = true;
+    await c.pass(3000);
+    t.is(await uidNow(), uid);
+    c.driver.isDown = false;
+    await c.pass(5000);
+    t.like(c.driver.calls, [{ method: 'ControllerUnpublishVolume', request: { volumeId: 'own', nodeId: 'n1' } }]);
+    t.not(await uidNow(), uid);
+  });
 
 test('only Pods whose other volumes are of harmless kinds leave an unreachable node early', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3'], undefined, USUAL);
