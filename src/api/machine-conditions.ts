@@ -51,7 +51,7 @@ export const hasBadLink = (node: Node | undefined): boolean =>
 /**
  * Returns for how long an evicted Pod's volumes may be unmounted in order behind this node's bad link. Then they are fenced as
  * on a dead machine, which discards what the Pod has written without a sync. A lossy link is slow all the time, so several
- * seconds of such files wait for it, and at 20 % loss they take up to 20 s. The other links carry them at once, or never.
+ * seconds of such files wait for it, and at 20 % loss they seldom take over 20 s. A longer wait would lengthen the outage.
  */
 export const fenceDelayMsOf = (node: Node | undefined): number =>
   machineDegradationOf(node) === 'LossyLink' ? 25_000 : 4000;

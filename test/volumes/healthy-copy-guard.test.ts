@@ -44,7 +44,7 @@ test('a writer with a bad link may exclude its healthy copy only after a minute'
   t.is(await allowedAtMs({ bad: '', carriesLarge: false }), 60_000, 'a link that drops large packets is bad');
 });
 
-test('a writer whose Pod is still there 15 s after the verdict goes on without its healthy copy', async (t) => {
+test('a writer whose Pod is still there 11 s after its fence was due goes on without its healthy copy', async (t) => {
   t.is(await allowedAtMs({ judgedMs: 11_000 }), 26_000);
   t.is(await allowedAtMs({ judgedMs: 11_000, fenceMs: 25_000 }), 48_000, 'a later fence is waited for');
 });
