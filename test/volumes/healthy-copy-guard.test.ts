@@ -23,7 +23,7 @@ async function allowedAtMs({
   const clock = { monotonicMs: () => nowMs };
   const guard = createHealthyCopyGuard({
     clock,
-    isSuspect: (node) => node === bad,
+    isSuspect: (node) => Promise.resolve(node === bad),
     verdictAgeMs: (node) => (node === bad && nowMs >= judgedMs ? nowMs - judgedMs : undefined),
     fenceDelayMs: () => fenceMs,
     isLost: (node) => node === lost,
@@ -47,6 +47,10 @@ test('a writer with a bad link may exclude its healthy copy only after a minute'
 test('a writer whose Pod is still there 11 s after its fence was due goes on without its healthy copy', async (t) => {
   t.is(await allowedAtMs({ judgedMs: 11_000 }), 26_000);
   t.is(await allowedAtMs({ judgedMs: 11_000, fenceMs: 25_000 }), 48_000, 'a later fence is waited for');
+});
+
+test('after a late verdict, the writer keeps its healthy copy until its Pod has had the time to leave', async (t) => {
+  t.is(await allowedAtMs({ judgedMs: 40_000, fenceMs: 25_000 }), 76_000);
 });
 
 test('a copy on a sick or lost machine is excluded at once', async (t) => {

@@ -26,6 +26,8 @@ const SILENT_MS = 1500;
 const AFTER_LATE_MS = 10_000;
 const AFTER_GAP_MS = 60_000;
 const PROBED_LINKS_MAX = 6;
+/** At 20 % loss in each direction, so many probes are all answered once in a thousand times. */
+const BURST_PROBES = 16;
 
 interface Link {
   address: string;
@@ -94,13 +96,24 @@ export class LinkMeter {
     });
   }
 
-  /** Whether packets to several machines have just been lost, which points to this machine's own link. */
-  isOwnLinkFailing(): boolean {
+  /**
+   * Whether packets to several machines are being lost, which points to this machine's own link. In its first seconds a fault
+   * has left no gaps yet, so the links are also probed now. One good link ends that after a round trip.
+   */
+  async isOwnLinkFailing(): Promise<boolean> {
+    const links = [...this.#links.values()];
+    if (links.length < 2) return false;
     const sinceMs = this.#ports.clock.monotonicMs() - LOSS_WINDOW_MS;
-    const failing = [...this.#links.values()].filter(
-      ({ failures, gaps }) => failures > 0 || gaps.some(({ endMs }) => endMs > sinceMs),
+    const failing = links.filter(({ failures, gaps }) => failures > 0 || gaps.some(({ endMs }) => endMs > sinceMs));
+    if (failing.length >= 2) return true;
+    const bursts = links.slice(0, PROBED_LINKS_MAX).map(async ({ address }) => {
+      const probes = Array.from({ length: BURST_PROBES }, () => knockAt(this.#ports.prober, address, CONNECT_MS));
+      if ((await Promise.all(probes)).includes('unanswered')) throw new Error(`packets to ${address} are lost`);
+    });
+    return await Promise.any(bursts).then(
+      () => false,
+      () => true,
     );
-    return failing.length >= 2;
   }
 
   stop(): void {

@@ -151,8 +151,8 @@ export class ServerVolumes {
       guard: createHealthyCopyGuard({
         clock,
         // A writer gives up on a copy long before the verdict is due.
-        isSuspect: (node) =>
-          node === options.config.name && avoidsDegradedMachines(options.config) && links.isOwnLinkFailing(),
+        isSuspect: async (node) =>
+          node === options.config.name && avoidsDegradedMachines(options.config) && (await links.isOwnLinkFailing()),
         verdictAgeMs: (node) =>
           badLinkSinceMs.has(node) ? clock.monotonicMs() - badLinkSinceMs.get(node)! : undefined,
         fenceDelayMs: (node) => fenceDelayMsOf(objects.nodes.get(undefined, node)),
