@@ -312,7 +312,7 @@ export interface Dataplane {
   servicePortWarnings?(): ServicePortWarning[];
   /** Calls `listener` when another program may have removed the rules, so that they are applied again at once. */
   onRulesRemoved?(listener: () => void): void;
-  /** Calls `listener` when any program, also this one, has changed the machine's packet rules. */
+  /** Calls `listener` when another program has changed the machine's packet rules, or removed the cluster's. */
   onFirewallChanged?(listener: () => void): void;
   /**
    * Releases ownership of the data plane and closes its listeners. The rules of a routed data plane remain for the next

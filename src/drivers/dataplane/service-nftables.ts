@@ -62,6 +62,9 @@ export function clusterNftTableName(clusterId: string): string {
   return `kontiki-${clusterId.replaceAll('-', '').slice(0, 8)}`;
 }
 
+/** Whether a table is that of any cluster, or one of those whose names begin with its name. */
+export const isClusterNftTable = (name: string): boolean => /^kontiki-[\da-f]{8}/.test(name);
+
 function block(head: string, lines: string[]): string[] {
   return [`  ${head} {`, ...lines.map((line) => `    ${line}`), '  }'];
 }

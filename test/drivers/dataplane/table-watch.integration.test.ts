@@ -1,4 +1,4 @@
-/** Tests, with the kernel and nft in a network namespace of its own, that the removal of a table is noticed. */
+/** Tests, with the kernel and nft in a network namespace of its own, that the removal of a table and a firewall's change are noticed. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { findNetworkTools } from '#src/drivers/dataplane/routed.ts';
@@ -33,17 +33,28 @@ for (const [what, change, noticed] of [
     t.is(stdout.trim(), noticed);
   });
 
+/** Both watches poll at the same time. The second one's table goes with the change, which so has been looked at when it ends. */
 const FIREWALL_PROGRAM = `
   const { execFileSync } = await import('node:child_process');
   const { watchNftTable } = await import(${JSON.stringify(import.meta.resolve('#src/drivers/dataplane/table-watch.ts'))});
-  execFileSync(process.argv[1], ['add table ip watched']);
-  const report = (what) => () => (console.log(what), process.exit());
-  watchNftTable('watched', report('removed'), report('changed'));
-  execFileSync(process.argv[1], ['add table inet firewall']);
+  const [nft, change] = process.argv.slice(1);
+  const rules = 'add rule inet firewall forward counter accept\\n'.repeat(500);
+  const input = 'add table ip kontiki-0123abcd; add table ip kontiki-0123abcd-end; add table inet firewall\\n' +
+    'add chain inet firewall forward { type filter hook forward priority 0; }\\n' + rules;
+  execFileSync(nft, [input]);
+  watchNftTable('kontiki-0123abcd', () => console.log('removed'), () => console.log('changed'));
+  watchNftTable('kontiki-0123abcd-end', () => process.exit());
+  execFileSync(nft, [change + '; delete table ip kontiki-0123abcd-end']);
   setInterval(() => undefined, 1000);`;
 
-needs('root and nft', canMakeNetns() && nft !== undefined)('the watch notices a new firewall', async (t) => {
-  const node = [process.execPath, '--input-type=module', '-e', FIREWALL_PROGRAM, nft!];
-  const { stdout } = await promisify(execFile)('unshare', ['--net', ...node], { timeout: 60_000 });
-  t.is(stdout.trim(), 'changed');
-});
+for (const [title, change, noticed] of [
+  ['notices a new firewall', 'add table inet other', 'changed'],
+  ["notices a firewall's new rule after many others", 'add rule inet firewall forward drop', 'changed'],
+  ["notices a firewall's new policy", 'add chain inet firewall forward { policy drop; }', 'changed'],
+  ["does not take a cluster's own rules for a firewall", 'add chain ip kontiki-0123abcd services', ''],
+] as const)
+  needs('root and nft', canMakeNetns() && nft !== undefined)(`the watch ${title}`, async (t) => {
+    const node = [process.execPath, '--input-type=module', '-e', FIREWALL_PROGRAM, nft!, change];
+    const { stdout } = await promisify(execFile)('unshare', ['--net', ...node], { timeout: 60_000 });
+    t.is(stdout.trim(), noticed);
+  });
