@@ -26,7 +26,7 @@ const FIREWALL_ATTRIBUTES = [
 /**
  * Calls `removed` when the table `ip NAME` has disappeared or been replaced, and `changed` when the tables, chains or rules
  * of another program have. Returns the function that stops this. Without FFI it does nothing, and only the periodic checks
- * of the rules remain. So it is for the elements of sets, and for a rule that is replaced in place.
+ * of the rules remain. It never notices a change of a set's elements, or a rule that is replaced in place.
  */
 export function watchNftTable(name: string, removed: () => void, changed?: () => void): () => void {
   const kernel = openNftNetlink();
@@ -63,21 +63,24 @@ export function watchNftTable(name: string, removed: () => void, changed?: () =>
   };
 }
 
-/** Hashes the tables that belong to no cluster. Returns undefined if they cannot be read. */
+/** Hashes the tables that belong to no cluster. Returns undefined if the ruleset cannot be read, or is too large. */
 function hashFirewalls(): string | undefined {
   const kernel = openNftNetlink();
   if (kernel === undefined) return undefined;
   const hash = createHash('sha256');
-  const isWhole = FIREWALL_ATTRIBUTES.every(([type, attributes]) =>
-    kernel.dump(type, (message) => {
-      const table = nftAttributeOf(message, NFTA_TABLE_NAME)?.toString('latin1') ?? '';
-      if (isClusterNftTable(table)) return;
-      hash.update(table);
-      for (const attribute of attributes) hash.update(nftAttributeOf(message, attribute) ?? '');
-    }),
-  );
-  kernel.close();
-  return isWhole ? hash.digest('hex') : undefined;
+  try {
+    const isWhole = FIREWALL_ATTRIBUTES.every(([type, attributes]) =>
+      kernel.dump(type, (message) => {
+        const table = nftAttributeOf(message, NFTA_TABLE_NAME)?.toString('latin1') ?? '';
+        if (isClusterNftTable(table)) return;
+        hash.update(table);
+        for (const attribute of attributes) hash.update(nftAttributeOf(message, attribute) ?? '');
+      }),
+    );
+    return isWhole ? hash.digest('hex') : undefined;
+  } finally {
+    kernel.close();
+  }
 }
 
 /** The table's handle in a reply. Undefined if the reply is an error, as for a missing table. */

@@ -98,7 +98,7 @@ export class LinkMeter {
 
   /**
    * Whether packets to several machines are being lost, which points to this machine's own link. In its first seconds a fault
-   * has left no gaps yet, so the links are also probed now. One good link ends that after a round trip.
+   * has left no gaps yet, so the links are also probed now. If any link is good, that takes only a round trip.
    */
   async isOwnLinkFailing(): Promise<boolean> {
     const links = [...this.#links.values()];

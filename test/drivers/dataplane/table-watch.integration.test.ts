@@ -33,7 +33,7 @@ for (const [what, change, noticed] of [
     t.is(stdout.trim(), noticed);
   });
 
-/** Both watches poll at the same time. The second one's table goes with the change, which so has been looked at when it ends. */
+/** The second watch ends the program. It polls right after the first, and its table is deleted in the same transaction as the change. */
 const FIREWALL_PROGRAM = `
   const { execFileSync } = await import('node:child_process');
   const { watchNftTable } = await import(${JSON.stringify(import.meta.resolve('#src/drivers/dataplane/table-watch.ts'))});
